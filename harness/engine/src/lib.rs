@@ -31,6 +31,7 @@
 //! | campaigns | `stored_campaign`, `explore`, `campaign`, `export` |
 //! | one check on a cluster that stays up | `ask` |
 //! | released functions that the engine itself no longer calls | `source` |
+//! | what only the harness's own crates use | `internal` |
 
 #[doc(hidden)]
 pub mod ask;
@@ -44,6 +45,8 @@ pub mod explore;
 pub mod export;
 pub mod failure;
 pub mod image;
+#[doc(hidden)]
+pub mod internal;
 pub mod lab;
 pub mod matrix;
 pub mod observer;

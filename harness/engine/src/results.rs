@@ -38,6 +38,7 @@ pub mod catalog;
 pub mod known;
 mod novelty;
 pub mod origin;
+pub(crate) mod page;
 pub(crate) mod repeat;
 mod scenario;
 pub mod signatures;
@@ -324,13 +325,13 @@ pub fn write_results(
     if let Some(Err(error)) = verdict.map(|verdict| folder.write_verdict(verdict)) {
         note("verdict.json", &error);
     }
+    let secrets = ConfigurationFiles::of_run(folder.folder()).secrets()?;
     if let Some(Err(error)) = verdict
         .or(run.verdict.as_ref())
-        .map(|verdict| api_checks::write(run, verdict))
+        .map(|verdict| api_checks::write(run, verdict, &secrets))
     {
         note(harness_workloads::check::FOLDER, &error);
     }
-    let secrets = ConfigurationFiles::of_run(folder.folder()).secrets()?;
     let published = [
         (
             "summary.md",
@@ -341,7 +342,8 @@ pub fn write_results(
             junit::render(model).map(|xml| secrets.redact_xml(&xml)),
         ),
     ];
-    let page = model.history_read.then(|| (PAGE, html::render(model)));
+    let render_page = || html::render(model).map(|page| secrets.redact_page(page));
+    let page = model.history_read.then(|| (PAGE, render_page()));
     let has_page = page.is_some();
     for (name, rendered) in published.into_iter().chain(page) {
         match rendered {

@@ -4,8 +4,8 @@
 //! - by name: the value of a field, variable or flag whose name ends in `password`, `token` and the like;
 //! - by mark: an option, captured value, variable or file that a system's file lists under `secrets`;
 //! - by form: private keys, join tokens, credentials in an address or a header;
-//! - by value: what the configuration, a step's capture, an image's variables or the caller's hold under such a name is
-//!   removed wherever else it occurs, however it is escaped.
+//! - by value: what the configuration, a step's capture, an answer of the product's API, an image's variables or the
+//!   caller's hold under such a name is removed wherever else it occurs, however it is escaped.
 //!
 //! A block of base64 is removed if it decodes to a private key or to any of these.
 //!
@@ -13,6 +13,7 @@
 //! Unless it is marked, a password that could be an ordinary word (`raft`, `test`) is removed by value only from logs
 //! and messages, since elsewhere that word is data which the checkers need.
 
+mod answers;
 mod configuration;
 mod encoded;
 mod find;
@@ -32,6 +33,7 @@ use serde_yaml::Value;
 
 pub use self::configuration::{ConfigurationFiles, tries_of};
 use self::{
+    answers::AnsweredSecrets,
     encoded::EncodedSecrets,
     find::{Found, could_be_a_word},
     marks::Marks,
@@ -42,9 +44,10 @@ use self::{
 
 pub const PLACEHOLDER: &str = "REDACTED";
 
+const HISTORY: &str = "history.jsonl";
 /// Files of observations. A `token` there is a digest or a lock's counter, which checkers compare.
 const OBSERVATIONS: [&str; 7] = [
-    "history.jsonl",
+    HISTORY,
     "raft.jsonl",
     "views.jsonl",
     "verdict.json",
@@ -78,6 +81,8 @@ pub struct Secrets {
     assigned_words: Option<Regex>,
     /// Values that could be ordinary words.
     words: Option<Regex>,
+    /// The secrets of the product's answers. They are among `values` and `words` too.
+    answered: AnsweredSecrets,
     removed_inputs: BTreeSet<String>,
 }
 
@@ -86,6 +91,8 @@ struct FieldContext {
     configuration: bool,
     prose: bool,
     secret: bool,
+    /// The field's own name is that of a secret.
+    named: bool,
     marked: bool,
     /// The fields are values of a system's file, which may be marked.
     markable: bool,
@@ -99,6 +106,7 @@ impl FieldContext {
             configuration: !OBSERVATIONS.iter().any(|file| name == Path::new(file)),
             prose: is_log,
             secret: false,
+            named: false,
             marked: false,
             markable: false,
             syntax: FileSyntax::of_file(name),
@@ -204,6 +212,15 @@ impl Secrets {
     /// Removes only the marked values that are in no other text by chance.
     pub fn redact_marked(&self, text: &str) -> String {
         String::from_utf8_lossy(&self.marked.replace_all(text.as_bytes().into())).into_owned()
+    }
+
+    /// Removes only the secrets of the product's answers.
+    pub fn redact_answered(&self, text: &str, prose: bool) -> String {
+        self.answered.redact(text, prose)
+    }
+
+    pub fn has_answered(&self) -> bool {
+        !self.answered.is_empty()
     }
 
     /// Removes only the known values that have one of these characters.

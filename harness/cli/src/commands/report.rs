@@ -1,8 +1,7 @@
 //! `harness report`: regenerates the report of a stored run.
 
 use harness_core::exit::Exit;
-use harness_engine::{failure::Failure, results};
-use harness_report::html;
+use harness_engine::{failure::Failure, internal, results};
 
 use super::convert;
 use crate::{args::ReportArgs, terminal};
@@ -24,8 +23,7 @@ pub fn report(args: ReportArgs) -> Result<Exit, Failure> {
             run.folder.path(results::PAGE)
         }
         Some(path) => {
-            let page = html::render(model)
-                .map_err(|error| Failure::because("the report cannot be made", &error))?;
+            let page = internal::render_page(&run.folder, model)?;
             convert::write_file(path, page.as_bytes())?;
             path.clone()
         }

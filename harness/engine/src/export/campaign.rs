@@ -118,7 +118,7 @@ impl CampaignExport {
             results,
             copy: temporary.path().join(RESULTS),
             campaign,
-            secrets: Secrets::find(of_all.iter(), &self.further_secrets)?,
+            secrets: of_all.secrets_with(&self.further_secrets)?,
             paths: PublishedPaths::new(results, Some(&plan), &self.source),
             notes: BTreeSet::new(),
         };

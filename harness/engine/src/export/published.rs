@@ -1,4 +1,5 @@
-//! Removes secrets from `summary.md` and `junit.xml`, which CI publishes, and leaves their markup as it is.
+//! Removes secrets from `summary.md` and `junit.xml`, which CI publishes, and from the HTML report. Their markup stays as
+//! it is.
 
 use std::sync::LazyLock;
 
@@ -23,6 +24,14 @@ static MARKDOWN: LazyLock<Regex> =
 static BACKSLASH: LazyLock<Regex> = LazyLock::new(|| fixed(r"\\(.)"));
 /// The value of an attribute, or the text of an element.
 static XML: LazyLock<Regex> = LazyLock::new(|| fixed(r#"(=")([^"]*)(")|(>)([^<]+)(<)"#));
+/// The page's style or program, which its policy names by their digests; its data or a tag; or the text between tags.
+static HTML: LazyLock<Regex> = LazyLock::new(|| {
+    fixed(
+        r"(?s)(?<fixed><style>.*?</style>|<script>.*?</script>)|(?<markup><script .*?</script>|<[^>]*>)|[^<]+",
+    )
+});
+/// An attribute that has a sentence.
+static LABEL: LazyLock<Regex> = LazyLock::new(|| fixed(r#" (?:aria-label|title)="[^"]*""#));
 
 fn fixed(pattern: &str) -> Regex {
     Regex::new(pattern).expect("a fixed pattern")
@@ -48,6 +57,24 @@ impl Secrets {
         // In a block of code nothing is escaped, so a value there may span what looks like markup.
         let page = self.redact_values_with(MARKUP, page);
         MARKDOWN.replace_all(&page, piece).into_owned()
+    }
+
+    /// Removes only the secrets of the product's answers. The page's commands need those of the configuration.
+    pub fn redact_page(&self, page: String) -> String {
+        if !self.has_answered() {
+            return page;
+        }
+        let piece = |found: &Captures<'_>| {
+            if found.name("fixed").is_some() {
+                return found[0].to_owned();
+            }
+            if found.name("markup").is_none() {
+                return self.redact_answered(&found[0], true);
+            }
+            let of_label = |label: &Captures<'_>| self.redact_answered(&label[0], true);
+            self.redact_answered(&LABEL.replace_all(&found[0], of_label), false)
+        };
+        HTML.replace_all(&page, piece).into_owned()
     }
 
     pub fn redact_xml(&self, page: &str) -> String {

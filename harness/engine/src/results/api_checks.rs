@@ -12,10 +12,12 @@ use harness_workloads::{
     check::FOLDER,
     scenario::{NodeRole, ScenarioFile, WrittenStep},
 };
+use serde_json::Value;
 
 use super::{path_word, relocated};
 use crate::{
     builds::BuildPaths,
+    secrets::Secrets,
     steps::{step, with_any_outcome},
 };
 
@@ -107,8 +109,23 @@ fn interruption(run: &LoadedRun, witness: &Witness) -> Option<WrittenStep> {
     Some(step!(fault: text, duration: FAULT_DURATION))
 }
 
-pub(super) fn write(run: &LoadedRun, verdict: &VerdictFile) -> Result<(), StoreError> {
-    for (name, file) in checks(run, verdict) {
+/// Users commit these files. A request's label may look like a secret, as `token=true` does, so the title and the options
+/// lose only what the product has answered.
+fn remove_secrets(file: &mut ScenarioFile, secrets: &Secrets) {
+    file.symptoms = secrets.redact_string(&file.symptoms, true);
+    file.title = secrets.redact_answered(&file.title, true);
+    if let Some(Value::String(expected)) = file.options.get_mut(api::EXPECT) {
+        *expected = secrets.redact_answered(expected, true);
+    }
+}
+
+pub(super) fn write(
+    run: &LoadedRun,
+    verdict: &VerdictFile,
+    secrets: &Secrets,
+) -> Result<(), StoreError> {
+    for (name, mut file) in checks(run, verdict) {
+        remove_secrets(&mut file, secrets);
         // If this fails, so does the write.
         let _ = std::fs::create_dir_all(run.folder.path(FOLDER));
         let text = serde_yaml::to_string(&file).unwrap_or_default();

@@ -1,7 +1,8 @@
-//! Collects the small files from which secrets are learnt, for a run or for all runs of a campaign.
+//! Collects the small files from which secrets are learnt, and the secrets of the product's answers, for a run or for all
+//! runs of a campaign.
 
 use std::{
-    collections::BTreeSet,
+    collections::{BTreeMap, BTreeSet},
     fs,
     path::{Path, PathBuf},
 };
@@ -9,13 +10,19 @@ use std::{
 use harness_core::campaign::CampaignPlan;
 use harness_run::{
     collect::CAPTURED,
-    files, scenario,
+    files,
+    map::Mapped,
+    scenario,
     store::{RunFolder, RunStore},
 };
-use harness_workloads::systems::from_file::{self, STORED};
+use harness_workloads::{
+    api,
+    systems::from_file::{self, STORED},
+    workload::membership::data,
+};
 use serde_json::{Value, json};
 
-use super::Secrets;
+use super::{HISTORY, Secrets, answers};
 use crate::{
     failure::Failure,
     paths::{CAMPAIGN_PLAN, EXPLORATION_TRIES},
@@ -32,6 +39,10 @@ pub struct ConfigurationFiles {
     files: BTreeSet<(PathBuf, Vec<u8>)>,
     /// Path and length of what was read, so that following a campaign does not read it again.
     read: BTreeSet<(PathBuf, u64)>,
+    /// The secrets of the product's answers.
+    answered: BTreeSet<String>,
+    /// The runs of the workload `api`, each with the bytes of its history that were read.
+    api_runs: BTreeMap<PathBuf, usize>,
 }
 
 /// The runs in a results folder; none if it cannot be read.
@@ -42,6 +53,12 @@ fn runs_in(results: &Path) -> Vec<RunFolder> {
 /// The runs that replayed the findings of an exploration.
 pub fn tries_of(campaign: &Path) -> Vec<RunFolder> {
     runs_in(&campaign.join(EXPLORATION_TRIES))
+}
+
+/// Whether the run with this `meta.json` has the workload `api`. Other histories have no answers, and may have gigabytes.
+fn has_api_calls(meta: &Value) -> bool {
+    let workloads = [&meta["workload"], &meta["settings"][data::OPTION]["value"]];
+    workloads.iter().any(|name| **name == api::DESCRIPTOR.name)
 }
 
 impl ConfigurationFiles {
@@ -57,12 +74,18 @@ impl ConfigurationFiles {
     }
 
     pub fn secrets(&self) -> Result<Secrets, Failure> {
-        Secrets::find(self.iter(), &[])
+        self.secrets_with(&[])
+    }
+
+    /// The secrets, with further texts that are to be removed.
+    pub fn secrets_with(&self, further: &[String]) -> Result<Secrets, Failure> {
+        let files: Vec<_> = self.iter().collect();
+        Secrets::find_with_answered(&files, &self.answered, further)
     }
 
     /// Grows whenever a file may have new secrets.
     pub fn count(&self) -> usize {
-        self.files.len()
+        self.files.len() + self.answered.len()
     }
 
     /// `None` also if it was read before. Opening a pipe would wait for a writer.
@@ -93,13 +116,29 @@ impl ConfigurationFiles {
         {
             let part = json!({"config": meta["config"], "set": meta["settings"]["set"]["value"]});
             self.add_json(META, &part);
+            if has_api_calls(&meta) {
+                self.api_runs.entry(run.to_owned()).or_default();
+            }
         }
+        self.add_answers(run);
         for name in [SYSTEM, scenario::COPY, CAPTURED] {
             self.add_file(name, &run.join(name));
         }
         for (name, _) in files::tree(&run.join(SYSTEM_FILES)).unwrap_or_default() {
             let name = Path::new(SYSTEM_FILES).join(name);
             self.add_file(&name, &run.join(&name));
+        }
+    }
+
+    /// Reads the lines that the run's history has gained. A run in progress may have written only a part of the last line.
+    fn add_answers(&mut self, run: &Path) {
+        if let Some(read_bytes) = self.api_runs.get_mut(run)
+            && let Ok(history) = Mapped::open(&run.join(HISTORY))
+            && let Some(unread) = history.get(*read_bytes..)
+        {
+            self.answered.extend(answers::in_history(unread));
+            let last_line_end = unread.iter().rposition(|byte| *byte == b'\n');
+            *read_bytes += last_line_end.unwrap_or_default();
         }
     }
 

@@ -1,4 +1,4 @@
-//! Learns the secrets of a run from its configuration, and makes the patterns that find them.
+//! Learns the secrets of a run from its configuration and its history, and makes the patterns that find them.
 
 use std::{collections::BTreeSet, path::Path};
 
@@ -7,7 +7,8 @@ use harness_run::collect::CAPTURED;
 use regex::bytes::{Regex, RegexBuilder};
 
 use super::{
-    FieldContext, NO_VALUE, PLACEHOLDER, Secrets,
+    FieldContext, HISTORY, NO_VALUE, PLACEHOLDER, Secrets,
+    answers::{self, AnsweredSecrets},
     encoded::EncodedSecrets,
     marks::{self, Marks},
     syntax::FileSyntax,
@@ -16,13 +17,13 @@ use super::{
 use crate::failure::Failure;
 
 /// The end of a secret's name. A bare `key` is a path or a register, and a `host_key` is public.
-const NAME: &str = r"(?i:password|passwd|passphrase|[._-](?:pass|pwd?)|requirepass|masterauth|rediscli_auth|cookie|secret|token|credentials?|(?:api|private|secret|access|auth|client|encryption|shared)[._-]?key)";
+pub(super) const NAME: &str = r"(?i:password|passwd|passphrase|[._-](?:pass|pwd?)|requirepass|masterauth|rediscli_auth|cookie|secret|token|credentials?|(?:api|private|secret|access|auth|client|encryption|shared)[._-]?key)";
 /// Shorter values that are not marked are removed only by name.
 const WORD_BYTES_MIN: usize = 3;
 /// From this length, a value that is not just lower-case letters cannot be mistaken for data.
 const DISTINCT_BYTES_MIN: usize = 8;
 /// From this length, a captured word may be a token, whatever its name is.
-const TOKEN_BYTES_MIN: usize = 12;
+pub(super) const TOKEN_BYTES_MIN: usize = 12;
 /// The values of a variable such as `ALLOW_EMPTY_PASSWORD`, which is a switch and no secret.
 const SWITCHES: [&str; 8] = ["0", "1", "no", "yes", "off", "on", "false", "true"];
 /// A long run captures thousands of tokens.
@@ -51,6 +52,15 @@ impl Found {
             self.marked.extend(parts.map(str::to_owned));
         }
     }
+}
+
+/// Matches the whole name of a secret.
+pub(super) fn whole_name_pattern() -> String {
+    format!(r"(?-u)^(?:[\w.-]*{NAME}|pass|pw)$")
+}
+
+pub(super) fn is_switch(value: &str) -> bool {
+    SWITCHES.contains(&value.to_lowercase().as_str())
 }
 
 /// Matches any of the texts, the longest first.
@@ -113,17 +123,33 @@ fn forms() -> Result<Vec<Regex>, regex::Error> {
 }
 
 impl Secrets {
-    /// Learns the secret values from the configuration among `files`, which are named as in a run's folder, and from
-    /// the variables of this process.
+    /// Learns the secret values from the configuration and the history among `files`, which are named as in a run's
+    /// folder, and from the variables of this process.
     pub fn find<'a>(
         files: impl Iterator<Item = (&'a Path, &'a [u8])>,
         further: &[String],
     ) -> Result<Self, Failure> {
-        Self::learn(&Vec::from_iter(files), further)
+        let files: Vec<_> = files.collect();
+        let histories = files.iter().filter(|(name, _)| *name == Path::new(HISTORY));
+        let answered = histories.flat_map(|(_, lines)| answers::in_history(lines));
+        Self::find_with_answered(&files, &answered.collect(), further)
+    }
+
+    /// As [`Self::find`], if the secrets of the product's answers are known already.
+    pub(super) fn find_with_answered(
+        files: &[(&Path, &[u8])],
+        answered: &BTreeSet<String>,
+        further: &[String],
+    ) -> Result<Self, Failure> {
+        Self::learn(files, answered, further)
             .map_err(|error| Failure::because("the secrets cannot be searched for", &error))
     }
 
-    fn learn(files: &[(&Path, &[u8])], further: &[String]) -> Result<Self, regex::Error> {
+    fn learn(
+        files: &[(&Path, &[u8])],
+        answered: &BTreeSet<String>,
+        further: &[String],
+    ) -> Result<Self, regex::Error> {
         let mut secrets = Self::without_values(Marks::of(files))?;
         let (mut found, mut tokens) = (Found::default(), Vec::new());
         for (name, bytes) in files {
@@ -147,6 +173,10 @@ impl Secrets {
         for value in &secrets.marks.assigned {
             found.add(value, true);
         }
+        for value in answered {
+            found.add(value, false);
+        }
+        secrets.answered = AnsweredSecrets::new(answered)?;
         for (name, value) in std::env::vars_os() {
             let (name, value) = (name.to_string_lossy(), value.to_string_lossy());
             // Such a variable as `GOOGLE_APPLICATION_CREDENTIALS` names the file that has the secret.
@@ -190,10 +220,9 @@ impl Secrets {
 
     /// Its value is secret by its name or its mark, or may hold a secret, as an address with a password does.
     fn learn_variable(&self, name: &str, value: &str, found: &mut Found) {
-        let is_switch = SWITCHES.contains(&value.to_lowercase().as_str());
         if self.marks.names.contains(name) {
             found.add(value, true);
-        } else if self.is_option(name) && !is_switch {
+        } else if self.is_option(name) && !is_switch(value) {
             found.add(value, false);
         } else {
             self.redact_as(value.as_bytes(), false, FileSyntax::Template, found);
@@ -203,7 +232,7 @@ impl Secrets {
     /// Recognizes secrets only by name, mark and form.
     fn without_values(marks: Marks) -> Result<Self, regex::Error> {
         Ok(Self {
-            name: Regex::new(&format!(r"(?-u)^(?:[\w.-]*{NAME}|pass|pw)$"))?,
+            name: Regex::new(&whole_name_pattern())?,
             marks,
             forms: forms()?,
             directive: Regex::new(&format!(
@@ -215,6 +244,7 @@ impl Secrets {
             marked_words: ValueSet::default(),
             assigned_words: None,
             words: None,
+            answered: AnsweredSecrets::default(),
             removed_inputs: BTreeSet::new(),
         })
     }

@@ -4,7 +4,7 @@
 //! So each character of a value is matched by itself, in any of its spellings.
 
 /// A message that quotes only the start of a text ends with this.
-const ELLIPSIS: &[u8] = "…".as_bytes();
+pub const ELLIPSIS: &[u8] = "…".as_bytes();
 /// An excerpt that has so much of a value is removed too.
 pub const START_BYTES: usize = 4;
 /// Each escape begins with one of these, or with the character itself.

@@ -11,7 +11,7 @@ use super::{
 };
 
 /// Fields of the run's files that hold free text.
-const PROSE_FIELDS: [&str; 13] = [
+const PROSE_FIELDS: [&str; 14] = [
     "message",
     "error",
     "text",
@@ -25,7 +25,10 @@ const PROSE_FIELDS: [&str; 13] = [
     "words",
     "notes",
     "harness_failures",
+    "api_failures",
 ];
+/// Fields that name the field `value` beside them, as in LXD's `member_config`: `{key: ….password, value: …}`.
+pub(super) const PAIR_NAMES: [&str; 2] = ["key", "name"];
 
 impl Secrets {
     pub(super) fn redact_json<'a>(
@@ -131,7 +134,7 @@ impl Secrets {
                 }
             }
             Value::Tagged(tagged) => changed = self.redact_value(&mut tagged.value, context, found),
-            Value::Number(number) if context.secret || self.is_marked_number(number, context) => {
+            Value::Number(number) if context.secret || self.is_secret_number(number, context) => {
                 *value = number.to_string().into();
                 changed = self.redact_value(value, context, found);
             }
@@ -145,10 +148,14 @@ impl Secrets {
         changed
     }
 
-    /// The numbers of observations are the harness's own counts and times, and a short one is equal by chance.
-    fn is_marked_number(&self, number: &serde_yaml::Number, context: FieldContext) -> bool {
+    /// Most numbers of observations are the harness's own counts and times, and a short one is equal by chance.
+    fn is_secret_number(&self, number: &serde_yaml::Number, context: FieldContext) -> bool {
         if !context.configuration {
-            return false;
+            return context.named
+                && self
+                    .answered
+                    .placeholder(&number.to_string(), true)
+                    .is_some();
         }
         let digits = number.to_string();
         digits.len() >= UNIQUE_DIGITS && self.redact_marked(&digits) == PLACEHOLDER
@@ -162,8 +169,7 @@ impl Secrets {
         found: &mut Found,
     ) -> bool {
         let mut changed = false;
-        // As in LXD's `member_config`: `{key: ….password, value: …}`.
-        let names_secret = ["key", "name"]
+        let names_secret = PAIR_NAMES
             .iter()
             .any(|field| fields.get(field).is_some_and(|name| self.is_name(name)));
         for (mut name, mut field) in std::mem::take(fields) {
@@ -174,6 +180,7 @@ impl Secrets {
                 markable: ["options", "set"].contains(&key),
                 syntax: context.syntax.of_field(key),
                 secret: context.secret || (context.configuration && is_named),
+                named: is_named,
                 marked: context.marked || is_marked,
                 prose: context.prose || PROSE_FIELDS.contains(&key),
                 ..context
@@ -200,6 +207,11 @@ impl Secrets {
         if context.secret && text != NO_VALUE && context.syntax.is_literal(b"", text.as_bytes()) {
             found.add(text.trim(), context.marked);
             return PLACEHOLDER.to_owned();
+        }
+        if !context.configuration
+            && let Some(placeholder) = self.answered.placeholder(text, context.named)
+        {
+            return placeholder;
         }
         if context.syntax != FileSyntax::Data {
             // Written out again, YAML with values in braces would change. So its secrets are removed by value.

@@ -12,7 +12,7 @@ use regex::bytes::Regex;
 
 use super::{
     PLACEHOLDER,
-    spelling::{self, ESCAPE_STARTS, Letter, START_BYTES},
+    spelling::{self, ELLIPSIS, ESCAPE_STARTS, Letter, START_BYTES},
 };
 
 /// A value as it is, on one line, quoted for JSON or a shell, and encoded in an address. It serves a pattern, which
@@ -114,11 +114,9 @@ impl ValueSet {
         };
         // No program escapes a letter or a digit, so most values are ruled out at once.
         let may_match = |value: &&String| {
-            let plain = value
-                .bytes()
-                .take(START_BYTES)
-                .take_while(u8::is_ascii_alphanumeric);
-            plain.zip(text).all(|(own, found)| own == *found)
+            let plain = value.bytes().take_while(u8::is_ascii_alphanumeric);
+            let difference = plain.zip(text).position(|(own, found)| own != *found);
+            difference.is_none_or(|at| text[at..].starts_with(ELLIPSIS))
         };
         let candidates = self.by_first_byte.get(text.first()?)?;
         candidates.iter().filter(may_match).filter_map(length).max()

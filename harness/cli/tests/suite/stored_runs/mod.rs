@@ -1,5 +1,6 @@
 //! Signatures, and the commands that find, compare, share, serve and remove stored runs.
 
+mod answers;
 mod damage;
 mod published;
 mod sharing;
