@@ -115,8 +115,16 @@ impl Document {
     /// Takes the bytes of a file.
     /// Fails if they are too many, or not valid YAML.
     pub fn from_bytes(file: &Path, bytes: &[u8]) -> Result<Self, YamlError> {
-        if bytes.len() as u64 > LIMIT_BYTES {
-            return Err(too_long(file, LIMIT_BYTES));
+        Self::from_bytes_within(file, bytes, LIMIT_BYTES)
+    }
+
+    pub(crate) fn from_bytes_within(
+        file: &Path,
+        bytes: &[u8],
+        limit_bytes: u64,
+    ) -> Result<Self, YamlError> {
+        if bytes.len() as u64 > limit_bytes {
+            return Err(too_long(file, limit_bytes));
         }
         let text = decode(file, &relax::readable_comments(bytes))?;
         let document = Self {
@@ -153,7 +161,7 @@ impl Document {
     /// Reads the text as a value. An empty text is a mapping without fields.
     pub fn parse<T: DeserializeOwned>(&self) -> Result<T, YamlError> {
         let mut text = Cow::Borrowed(self.text());
-        let mut left = (RELAXED_BYTES / text.len().max(1)).min(RELAXED_MAX);
+        let mut left = (RELAXED_BYTES / text.len().max(1)).clamp(1, RELAXED_MAX);
         loop {
             let error = match serde_yaml::from_str(&text) {
                 Ok(value) => return Ok(value),

@@ -10,9 +10,11 @@
 mod client;
 mod coroutine;
 mod description;
+mod mentions;
 mod model;
 pub mod notes;
 mod path;
+mod preview;
 mod selection;
 mod session;
 mod source;
@@ -48,6 +50,7 @@ use self::{
     writes::API_WRITES,
 };
 pub use self::{
+    preview::Preview,
     session::{Stage, Task},
     source::{FILE_IN_CHECKOUT, file_in_checkout, model_of, notes_of},
 };
@@ -212,6 +215,12 @@ impl ApiWorkload {
         };
     }
 
+    /// What a run would send.
+    pub fn preview(&self, is_own_lab: bool) -> Preview {
+        let selection = Selection::new(&self.model, &self.patterns, &[]);
+        Preview::new(&self.model, &selection, is_own_lab || self.writes_anywhere)
+    }
+
     /// Call it before any client is made.
     pub fn follow_members(&self, members: &Arc<MemberTracker>) {
         self.run.locked().members = Some(Arc::clone(members));
@@ -283,8 +292,7 @@ impl ApiWorkload {
                 "the answer is {status}; correct the description, port and headers of the API"
             ));
         }
-        let document = source::parse("its answer", &String::from_utf8_lossy(&body))?;
-        Model::new(self.model.notes.clone(), description::routes(&document)?)
+        source::served_model(&self.model, &String::from_utf8_lossy(&body))
     }
 }
 

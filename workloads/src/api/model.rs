@@ -18,6 +18,7 @@ use regex_lite::Regex;
 
 use super::{
     description::{DescribedRoute, Field, Shape, is_path},
+    mentions::Mention,
     notes::{ApiNotes, RouteNotes, SequenceStep, matches_route, without_names},
     variant::NAME,
 };
@@ -53,7 +54,12 @@ pub struct Route {
 impl Route {
     pub fn new(described: DescribedRoute, all: &ApiNotes) -> Self {
         let name = format!("{} {}", described.method, described.path);
-        let notes = all.of_route(&name);
+        let mut notes = all.of_route(&name);
+        if let Some(obstacle) = &described.obstacle
+            && (notes.tries.is_empty() || !obstacle.yields_to_tries())
+        {
+            notes.leave_out.get_or_insert_with(|| obstacle.to_string());
+        }
         let (verb, path) = notes
             .r#as
             .as_ref()
@@ -152,6 +158,8 @@ pub struct Model {
     pub all_routes: Vec<Arc<Route>>,
     /// A second role of some of `all_routes`.
     creates_by_put: Vec<Arc<Route>>,
+    /// The routes that a user's own notes mention.
+    pub(super) mentions: Vec<Mention>,
 }
 
 impl Model {
@@ -185,6 +193,7 @@ impl Model {
             notes,
             creates_by_put: creates_by_put(&routes),
             all_routes: routes.into_iter().map(Arc::new).collect(),
+            mentions: Vec::new(),
         })
     }
 

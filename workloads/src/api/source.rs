@@ -11,7 +11,8 @@ use harness_core::sync::Lock;
 use serde_json::Value;
 
 use super::{
-    description::{self, DescribedRoute},
+    description::{self, DescribedRoute, DescriptionFiles, MAX_BYTES},
+    mentions::{self, DescriptionOrigin, Mention},
     model::Model,
     notes::ApiNotes,
 };
@@ -19,8 +20,6 @@ use crate::systems::{SystemDescriptor, from_file};
 
 /// A user's notes, at the top of a checkout.
 pub const FILE_IN_CHECKOUT: &str = "harness-api.yaml";
-/// The limit of a description in JSON. One in YAML has that of any YAML file.
-const MAX_JSON_BYTES: u64 = 16 << 20;
 
 /// The notes of the systems that are written in Rust, each with its path below `workloads/systems`.
 static BUILT_IN: &[(&str, &str)] = include!(concat!(env!("OUT_DIR"), "/api.rs"));
@@ -68,52 +67,106 @@ pub fn model_of(system: &SystemDescriptor, given: Option<&str>) -> Result<Arc<Mo
 fn read_model(system: &SystemDescriptor, given: Option<&Path>) -> Result<Model, String> {
     let mut notes = notes_of(system)
         .ok_or_else(|| format!("{} has no workload api; leave it out", system.name))?;
+    let definition = from_file::of(system).map(|loaded| &loaded.definition);
+    let mut mentioned = definition.map_or_else(Vec::new, |definition| {
+        mentions::in_notes(&notes, &definition.document, &["api".into()])
+    });
+    let mut described = None;
     if let Some(file) = given {
         let content = read(file)?;
         if description::is_description(&content) {
-            return Model::new(notes, routes(file, &content)?);
-        }
-        let of_user = Document::read(file).and_then(|document| document.parse());
-        let of_user: ApiNotes = of_user.map_err(|error| error.to_string())?;
-        let names_file = of_user.description.is_some() && of_user.served_description().is_none();
-        notes = notes.overridden_by(of_user);
-        let beside = notes
-            .description
-            .as_ref()
-            .map(|name| file.with_file_name(name));
-        if let Some(beside) = beside.filter(|it| names_file || it.is_file()) {
-            return Model::new(notes, routes(&beside, &read(&beside)?)?);
+            described = Some(routes_in_file(file, content, &notes)?);
+        } else {
+            let document = Document::read(file).map_err(|error| error.to_string())?;
+            let of_user: ApiNotes = document.parse().map_err(|error| error.to_string())?;
+            let mut added = mentions::in_notes(&of_user, &document, &[]);
+            // An entry that replaces a built-in entry serves the same releases.
+            added.retain(|mention| !notes.routes.contains_key(&mention.pattern));
+            mentioned.extend(added);
+            let names_file =
+                of_user.description.is_some() && of_user.served_description().is_none();
+            notes = notes.overridden_by(of_user);
+            let beside = notes
+                .description
+                .as_ref()
+                .map(|name| file.with_file_name(name));
+            if let Some(beside) = beside.filter(|beside| names_file || beside.is_file()) {
+                described = Some(routes_in_file(&beside, read(&beside)?, &notes)?);
+            }
         }
     }
-    let own_files = from_file::of(system).map(|loaded| &loaded.definition.files);
-    let described = match own_files
-        .zip(notes.description.as_ref())
-        .and_then(|(files, name)| files.get_key_value(name))
-    {
-        Some((name, text)) => routes(Path::new(name), &parse(name, text)?)?,
-        None => Vec::new(),
+    let described = match (described, definition) {
+        (Some(described), _) => described,
+        (None, Some(definition)) => routes_in_system(&definition.files, &notes)?,
+        (None, None) => Vec::new(),
     };
-    Model::new(notes, described)
+    checked_model(notes, described, mentioned, DescriptionOrigin::File)
 }
 
-fn routes(file: &Path, content: &Value) -> Result<Vec<DescribedRoute>, String> {
-    description::routes(content).map_err(|problem| format!("{}: {problem}", file.display()))
+/// The model with the description that the product has answered with.
+pub(super) fn served_model(before: &Model, answer: &str) -> Result<Model, String> {
+    let files = DescriptionFiles::served(description::parse("its answer", answer)?);
+    let described = description::routes(&files, &before.notes)?;
+    let (notes, mentioned) = (before.notes.clone(), before.mentions.clone());
+    checked_model(notes, described, mentioned, DescriptionOrigin::Product)
+}
+
+fn checked_model(
+    notes: ApiNotes,
+    described: Vec<DescribedRoute>,
+    mentioned: Vec<Mention>,
+    origin: DescriptionOrigin,
+) -> Result<Model, String> {
+    let mut model = Model::new(notes, described)?;
+    model.mentions = mentioned;
+    mentions::check(&model, origin)?;
+    Ok(model)
+}
+
+fn routes_in_file(
+    file: &Path,
+    content: Value,
+    notes: &ApiNotes,
+) -> Result<Vec<DescribedRoute>, String> {
+    let folder = file.with_file_name(".").canonicalize();
+    let folder = folder.map_err(|error| format!("{}: {error}; check the path", file.display()))?;
+    let read_neighbour = |name: &str| {
+        let real = folder
+            .join(name)
+            .canonicalize()
+            .map_err(|error| error.to_string())?;
+        // A link may lead anywhere, and opening a pipe would wait for a writer.
+        if !real.starts_with(&folder) || !real.is_file() {
+            return Err("it is no regular file in the description's folder".to_owned());
+        }
+        yaml::read_text(&real, MAX_BYTES).map_err(|error| error.message)
+    };
+    let name = file.file_name().unwrap_or_default().to_string_lossy();
+    let files = DescriptionFiles::read(&name, content, &read_neighbour);
+    description::routes(&files, notes).map_err(|problem| format!("{}: {problem}", file.display()))
+}
+
+/// The routes of the description among the `files` of a system; none if it is not among them.
+fn routes_in_system(
+    texts: &BTreeMap<String, String>,
+    notes: &ApiNotes,
+) -> Result<Vec<DescribedRoute>, String> {
+    let Some((name, text)) = notes
+        .description
+        .as_ref()
+        .and_then(|name| texts.get_key_value(name))
+    else {
+        return Ok(Vec::new());
+    };
+    let read_neighbour = |name: &str| {
+        let text = texts.get(name).cloned();
+        text.ok_or_else(|| "it is not among the system's files".to_owned())
+    };
+    let files = DescriptionFiles::read(name, description::parse(name, text)?, &read_neighbour);
+    description::routes(&files, notes).map_err(|problem| format!("{name}: {problem}"))
 }
 
 fn read(file: &Path) -> Result<Value, String> {
-    let text = yaml::read_text(file, MAX_JSON_BYTES).map_err(|error| error.to_string())?;
-    parse(&file.to_string_lossy(), &text)
-}
-
-/// Reads JSON or YAML.
-pub(super) fn parse(name: &str, text: &str) -> Result<Value, String> {
-    serde_json::from_str(text).or_else(|error| {
-        if text.len() as u64 > yaml::LIMIT_BYTES {
-            return Err(format!(
-                "{name}: it is too long for YAML, and is no JSON ({error}); give it as valid JSON"
-            ));
-        }
-        let parsed = Document::from_text(name, text).and_then(|document| document.parse());
-        parsed.map_err(|error| error.to_string())
-    })
+    let text = yaml::read_text(file, MAX_BYTES).map_err(|error| error.to_string())?;
+    description::parse(&file.to_string_lossy(), &text)
 }

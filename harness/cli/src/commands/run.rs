@@ -1,6 +1,7 @@
 //! `harness run`: makes the run that the flags describe, and prints its results.
 
 pub mod dry;
+mod dry_api;
 mod total;
 
 use std::path::Path;

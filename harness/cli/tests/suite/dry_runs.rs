@@ -82,3 +82,48 @@ fn a_flag_for_the_build_of_a_checkout_is_not_ignored_in_silence() {
     let text = dry_run("run --build-command make --source .", 0);
     assert!(!text.contains("has no effect"), "{text}");
 }
+
+/// A description in a new folder, and the flag that names it.
+fn description() -> (Folder, String) {
+    let folder = Folder::new();
+    let file = folder.path().join("api.yaml");
+    let paths = "{/ring/leave: {post: {}}, '/disks/{name}': {delete: {}}}";
+    std::fs::write(&file, format!("{{openapi: 3.0.3, paths: {paths}}}")).unwrap();
+    (folder, format!("--api-file {}", file.display()))
+}
+
+#[test]
+fn the_routes_that_would_be_sent_are_listed() {
+    let (_folder, flag) = description();
+    let command = format!("run --system lxd --workload api {flag}");
+    let text = dry_run(&command, 0);
+    for lines in [
+        "a dangerous one:\n  POST /ring/leave\n",
+        "api, never sent:\n  DELETE /disks/{name}: the harness cannot create its object\n",
+        "cannot create:\n  /disks/{}\n",
+    ] {
+        assert!(text.contains(lines), "{lines} in {text}");
+    }
+    let json = dry_run(&format!("{command} --json"), 0);
+    assert!(
+        json.contains(r#""cluster_writes":["POST /ring/leave"]"#),
+        "{json}"
+    );
+}
+
+#[test]
+fn a_description_is_not_ignored_in_silence() {
+    let (_folder, flag) = description();
+    for (workload, is_ignored) in [
+        ("--workload membership", true),
+        ("--workload api", false),
+        ("--data-workload api", false),
+    ] {
+        let text = dry_run(&format!("run --system lxd {workload} {flag}"), 0);
+        assert_eq!(
+            text.contains("--api-file has no effect"),
+            is_ignored,
+            "{text}"
+        );
+    }
+}

@@ -13,9 +13,9 @@ use serde::de::{
 
 use super::YamlStep;
 
-/// Limit on values after alias expansion. Without aliases, a file within the size limit has fewer.
+/// Limit on values after alias expansion. A longer text may have as many as it could have without aliases.
 const VALUES_MAX: usize = 1_000_000;
-/// Limit on the text of all keys and values after alias expansion.
+/// Limit on the text of all keys and values after alias expansion. A longer text may double.
 const TEXT_MAX_BYTES: usize = 16 << 20;
 
 /// Checks what holds for every YAML file here: one document, valid syntax, no key twice in one mapping.
@@ -23,8 +23,8 @@ pub fn check(text: &str) -> Result<(), serde_yaml::Error> {
     let is_numeric = |letter: char| letter.is_ascii_hexdigit() || "xo.+-".contains(letter);
     let numbers = text.split(|letter| !is_numeric(letter)).map(str::len);
     let left = Allowance {
-        values: Cell::new(VALUES_MAX),
-        text_bytes: Cell::new(TEXT_MAX_BYTES),
+        values: Cell::new(VALUES_MAX.max(text.len() / 2)),
+        text_bytes: Cell::new(TEXT_MAX_BYTES.max(2 * text.len())),
         number_bytes: numbers.max().filter(|_| text.contains('*')).unwrap_or(0),
     };
     AnyYamlValue { left: &left }.deserialize(serde_yaml::Deserializer::from_str(text))

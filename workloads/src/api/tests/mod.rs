@@ -1,3 +1,4 @@
+mod descriptions;
 mod habits;
 mod product;
 mod responses;
@@ -22,11 +23,11 @@ fn model(description: Option<&str>) -> Result<Model, String> {
 }
 
 fn model_with_notes(notes: &str, description: Option<&str>) -> Result<Model, String> {
-    let routes = description.map(|text| description::routes(&source::parse("api.yaml", text)?));
-    Model::new(
-        serde_yaml::from_str(notes).unwrap(),
-        routes.transpose()?.unwrap_or_default(),
-    )
+    let bare = Model::new(serde_yaml::from_str(notes).unwrap(), Vec::new())?;
+    match description {
+        Some(text) => source::served_model(&bare, text),
+        None => Ok(bare),
+    }
 }
 
 struct Run {
@@ -356,7 +357,7 @@ fn a_description_that_is_broken_cyclic_or_huge_is_refused() {
     let many =
         serde_json::Map::from_iter((0..6000).map(|it| (format!("/{it}"), json!({"get": {}}))));
     for (text, expected) in [
-        ("paths: [".to_owned(), "api.yaml"),
+        ("paths: [".to_owned(), "its answer:"),
         ("paths: {}".to_owned(), "neither openapi: 3 nor swagger: 2"),
         ("openapi: 3.1".to_owned(), "has no request"),
         (

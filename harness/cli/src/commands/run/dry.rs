@@ -1,4 +1,4 @@
-//! `run --dry-run`: the configuration with the origin of each value, and the fault plan.
+//! `run --dry-run`: the configuration with the origin of each value, the requests of the workload `api`, and the fault plan.
 
 use std::{collections::BTreeMap, time::Duration};
 
@@ -18,6 +18,7 @@ use harness_nemesis::{
 };
 use serde_json::{Value, json};
 
+use super::dry_api;
 use crate::terminal;
 
 /// Longer settings are ignored when the origin column is aligned.
@@ -38,6 +39,7 @@ pub fn print(run: &PreparedRun, as_json: bool) -> Result<Exit, Failure> {
     let (seed, plan) = (run.seed, run.plan(run.seed)?.to_plan());
     let settings = run.settings(seed);
     let offers = offered::kernel_support(run.lab.as_ref(), &run.all_faults().lanes);
+    let requests = dry_api::preview(run);
     if as_json {
         let not_offered: Vec<Value> = offers
             .not_offered
@@ -53,6 +55,9 @@ pub fn print(run: &PreparedRun, as_json: bool) -> Result<Exit, Failure> {
                 .map(|step| json!({"line": step.line, "step": step.text}))
                 .collect();
         }
+        if let Some(requests) = &requests {
+            all["api"] = json!(requests);
+        }
         crate::json::print(all);
         return Ok(Exit::Valid);
     }
@@ -66,6 +71,9 @@ pub fn print(run: &PreparedRun, as_json: bool) -> Result<Exit, Failure> {
     }
     for step in &run.script.steps {
         terminal::print(&format!("  line {:>3}  {}", step.line, step.text));
+    }
+    for line in requests.iter().flat_map(dry_api::lines) {
+        terminal::print(&line);
     }
     terminal::print("faults, planned:");
     if plan.faults.is_empty() {
