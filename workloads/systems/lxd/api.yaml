@@ -1,4 +1,6 @@
 # What the descriptions of LXD and Incus cannot say. An entry for a route that one of them lacks does nothing there.
+#
+# `local` and `varies` name fields. Where they have `*` alone, a comment says why no field of that answer can be compared.
 description: doc/rest-api.yaml
 # The list of networks has the node's own interfaces, which are not the run's.
 links: [/1.0, /1.0/cluster, /1.0/cluster/groups, /1.0/cluster/members, /1.0/images, /1.0/instances, /1.0/profiles, /1.0/projects, /1.0/storage-pools]
@@ -23,16 +25,49 @@ routes:
   "*/network-integrations*": {leave-out: it needs OVN}
 
   # The server
-  GET /1.0: {local: [environment/*, config/*_address], varies: [client_certificate]}
-  # It is the manual of the settings.
+  GET /1.0:
+    # The certificate is the cluster's. The manual says that it is the same on all members.
+    local:
+      - environment/addresses
+      - environment/server_name
+      - environment/server_pid
+      - environment/server_event_mode
+      # Members of one cluster may run different bug-fix releases, on different machines.
+      - environment/server_version
+      - environment/architectures
+      - environment/driver*
+      - environment/firewall
+      - environment/instance_types
+      - environment/kernel*
+      - environment/lxc_features/*
+      - environment/os_*
+      - environment/storage*
+      # The settings that each member stores by itself.
+      - config/cluster.https_address
+      - config/core.*_address
+      - config/core.bgp_routerid
+      - config/core.syslog_socket
+      - config/maas.machine
+      - config/network.ovs.connection
+      - config/storage.*_volume
+      - config/storage.linstor.satellite.name
+    # It is true if another member has passed the request on.
+    varies: [client_certificate]
+  # It is the manual of the settings, which is compiled in and which any branch may reword.
   GET /1.0/metadata/configuration: {varies: ["*"]}
+  # It is one text of counters.
   GET /1.0/metrics: {varies: ["*"]}
-  GET /1.0/resources: {local: ["*"], varies: [cpu/*, memory/*, load/*]}
+  # It is the hardware of the member that answers.
+  GET /1.0/resources: {local: ["*"], varies: [cpu/*frequency*, memory/*used, load/*]}
+  # The server's own tasks add items to these lists and remove them at any time.
   GET /1.0/operations: {varies: ["*"]}
   GET /1.0/operations?recursion=1: {varies: ["*"]}
-  # Which of them is listed first is a matter of chance.
-  GET /1.0/operations/{id}: {varies: ["*"]}
-  GET /1.0/warnings*: {varies: ["*"]}
+  GET /1.0/warnings: {varies: ["*"]}
+  GET /1.0/warnings?recursion=1: {varies: ["*"]}
+  # The operation that is read is the run's own join token, so only its progress changes.
+  GET /1.0/operations/{id}: {varies: [status*, updated_at, err*, may_cancel, metadata/*]}
+  # Which warning is read is a matter of chance, so a base would have read another. The server also resolves and repeats them.
+  GET /1.0/warnings/{uuid}: {varies: [count, last_*, status, severity, location, project, entity_url]}
   GET /1.0/operations/{id}/wait: {leave-out: it follows each request that starts an operation}
   DELETE /1.0/operations/{id}: {as: "POST /1.0/operations/{id}/cancel"}
   "* /1.0/warnings/{uuid}": {existing: true}
@@ -45,6 +80,7 @@ routes:
     watch: ["GET /1.0/cluster/members?recursion=1"]
 
   # The members
+  # Its member_config has the settings that each member has for itself.
   GET /1.0/cluster: {local: [server_name, member_config/*]}
   PUT /1.0/cluster: {leave-out: the workload membership joins and removes}
   DELETE /1.0/cluster/members/{name}: {leave-out: the workload membership joins and removes}
@@ -53,8 +89,11 @@ routes:
   # A token is an operation that lasts until its member stops.
   POST /1.0/cluster/members: {as: POST /1.0/operations, id: id, fleeting: true, tries: [{body: {server_name: $name}}]}
   "* /1.0/cluster/members/*": {existing: true}
-  GET /1.0/cluster/members/{name}/state: {varies: ["*"]}
+  GET /1.0/cluster/members/{name}/state:
+    varies: [sysinfo/uptime, sysinfo/load_averages, sysinfo/processes, sysinfo/free_*, sysinfo/shared_ram, sysinfo/buffered_ram, storage_pools/*/used]
   POST /1.0/cluster/members/{name}/state:
+    # Its effect shows in the member, and not in the read of this path.
+    as: POST /1.0/cluster/members/{name}/evacuation
     tries: [{as: evacuate, body: {action: evacuate}}, {as: restore, body: {action: restore}, undoes: true}]
     keep: [force]
     watch: ["GET /1.0/instances?recursion=1"]
@@ -95,8 +134,10 @@ routes:
   PUT /1.0/instances/{name}/state:
     keep: [force]
     tries: [{as: start, body: {action: start}}, {as: stop, body: {action: stop, force: true}, undoes: true}]
-  GET /1.0/instances/{name}/state: {varies: [pid, processes, cpu/*, memory/*, network/*, disk/*]}
-  GET /1.0/instances*recursion=*: {varies: [state/*]}
+  GET /1.0/instances/{name}/state:
+    varies: [pid, processes, cpu/*, memory/*usage*, disk/*/usage, network/*/counters/*, network/*/addresses/*, network/*/host_name]
+  GET /1.0/instances*recursion=*:
+    varies: [state/pid, state/processes, state/cpu/*, state/memory/*usage*, state/disk/*/usage, state/network/*/counters/*, state/network/*/addresses/*, state/network/*/host_name]
   # The name is drawn at each start.
   GET /1.0/instances*: {varies: ["*config/volatile.*.host_name"]}
   POST /1.0/instances/{name}/rebuild: {keep: ["*"], tries: [{body: {source: {type: image, properties: {description: base}}}}]}
@@ -122,14 +163,19 @@ routes:
     keep: [bridge.mtu, target]
     # A request for one member takes no setting of the whole cluster.
     tries: &also-on-member [{}, {as: target, body: {config: null}, parameters: {target: $member}}]
-  GET /1.0/networks: {local: ["*"]}
-  GET /1.0/networks?recursion=1: {local: ["*"]}
-  GET /1.0/networks/{name}/state: {local: ["*"], varies: [counters/*]}
+  # All members must have the same networks, but these lists also have the interfaces of the member that answers. The plain
+  # list does not tell them apart. In the other, only a network has a status, locations, a description and settings.
+  GET /1.0/networks: {local: [(content)]}
+  GET /1.0/networks?recursion=1: {local: [name, type, managed, project, used_by]}
+  # It is the state of the member's own interface.
+  GET /1.0/networks/{name}/state:
+    local: [addresses/*, hwaddr, mtu, bond/*, bridge/id, bridge/upper_devices, vlan/lower_device]
+    varies: [counters/*]
 
   # Storage
   POST /1.0/storage-pools: {first-on-each: {name: $name, driver: dir}, keep: [project], tries: [{body: {driver: dir}}]}
   PATCH /1.0/storage-pools/{pool}: {settings: configs/storage-dir/pool-conf, keep: [target], tries: *also-on-member}
-  GET /1.0/storage-pools/{pool}/resources: {varies: ["*/used"]}
+  GET /1.0/storage-pools/{pool}/resources: {local: ["*/total"], varies: ["*/used"]}
   POST /1.0/storage-pools/{pool}/buckets: {tries: [{parameters: {target: $member}}]}
   POST /1.0/storage-pools/{pool}/volumes:
     as: POST /1.0/storage-pools/{poolName}/volumes/custom

@@ -1,3 +1,4 @@
+mod built_in;
 mod descriptions;
 mod habits;
 mod product;
