@@ -350,6 +350,10 @@ known:
     words: "requests: join fails"
     version: lxd 5.0
     needs: { log: Excluding offline member from operations, any-node: true, operations: [{ error: No matching cluster join operation }] }
+  # Nor does it reload the settings that GET /1.0 answers with.
+  - title: *threshold
+    ids: { 8a8e4e4d: "lxd api: answers-differ: GET /1.0, in config/cluster.offline_threshold" }
+    version: lxd 5.0
   - title: *trusted
     link: *18617
     ids: { f731081f: "lxd wrong-requests: taken-name changed the members" }

@@ -7,8 +7,8 @@
 //! | --- | --- | --- | --- |
 //! | describe | `null` | | |
 //! | read | a [`Reading`] | | |
-//! | write | an [`Acknowledgement`] with its [`Receipt`] | not sent, or a status below 500 | otherwise |
-//! | overlap | both [`Answer`]s, each with its [`Receipt`] | | |
+//! | write | an [`Acknowledgement`] with its receipt | not sent, or a status below 500 | otherwise |
+//! | overlap | both [`Answer`]s, each with its receipt | | |
 
 use std::{collections::BTreeMap, fmt};
 
@@ -18,7 +18,7 @@ use serde_json::Value;
 
 use crate::words;
 
-use super::receipt::{REDIRECTS, Receipt};
+use super::receipt::REDIRECTS;
 
 pub const DESCRIBE: &str = "api-describe";
 pub const READ: &str = "api-read";

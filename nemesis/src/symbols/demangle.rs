@@ -57,6 +57,7 @@ mod tests {
             unproven: HashMap::new(),
             problems: Vec::new(),
             build_id: None,
+            go_release: None,
         };
         assert_eq!(symbols.find("commit").unwrap().address, 1);
         assert_eq!(symbols.find("db::Log::sync@0x4").unwrap().address, 4);
