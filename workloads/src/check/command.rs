@@ -151,7 +151,7 @@ mod tests {
             ("/dev/null", "exit code 126"),
             ("\"$clinet\" cluster group delete default", "clinet"),
             ("false \"$(echo ${uniqe})\"", "uniqe"),
-            ("false $HARNESS_DTA", "HARNESS_DTA"),
+            ("false $HARNESS_DATA", "HARNESS_DATA"),
             ("if false; then", "yntax error"),
         ] {
             let message = run(script, Expected::Fail).unwrap_err();

@@ -229,20 +229,24 @@ fn assert_findings_are_complete(model: &Model) {
 fn the_signatures_of_one_known_defect_share_a_finding_and_a_new_one_stays_apart() {
     let run = synthetic::rich();
     let apart = model(&run);
-    let [first, second, third, ..] = apart.findings.as_slice() else {
+    let [first, second] = apart.findings.as_slice() else {
         panic!("{:#?}", apart.findings);
     };
-    let of_defect = [first, third].map(|finding| &finding.signatures[0].signature);
-    let known = |signature: &_| {
-        of_defect
-            .contains(&signature)
-            .then(|| "A defect".to_owned())
-    };
-    let merged = run.with(|input| model_with_known_defects(input, None, &known));
-    assert_eq!(merged.findings.len(), apart.findings.len() - 1);
-    assert!(merged.findings[0].signatures.contains(&third.signatures[0]));
-    assert_eq!(merged.findings[1].signatures, second.signatures);
+    let all_known = |_: &_| Some("A defect".to_owned());
+    let merged = run.with(|input| model_with_known_defects(input, None, &all_known));
+    assert_eq!(merged.findings.len(), 1);
+    assert!(
+        merged.findings[0]
+            .signatures
+            .contains(&second.signatures[0])
+    );
     assert_findings_are_complete(&merged);
+
+    let first_known = |signature: &_| {
+        (*signature == first.signatures[0].signature).then(|| "A defect".to_owned())
+    };
+    let partly_known = run.with(|input| model_with_known_defects(input, None, &first_known));
+    assert_eq!(partly_known.findings[1].signatures, second.signatures);
 }
 
 #[test]

@@ -26,7 +26,8 @@ fn the_ghost_that_a_refused_removal_leaves_is_known_and_a_later_release_is_named
     };
     let known = "known: A removal that fails in raft has deleted the member's row";
     let text = check();
-    assert_eq!(text.matches(known).count(), 2, "{text}");
+    assert_eq!(text.matches(known).count(), 1, "{text}");
+    assert!(!text.contains("new:"), "{text}");
     assert!(!text.contains("last seen"), "{text}");
 
     edit(

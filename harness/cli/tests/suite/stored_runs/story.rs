@@ -128,6 +128,8 @@ fn a_daemon_that_does_not_start_again_is_told_with_its_own_error() {
 #[test]
 fn a_death_at_our_own_breakpoint_is_unknown_and_any_other_during_a_delay_is_invalid() {
     let folder = unpacked("killed-by-delay.tar.gz");
+    // A stored failure is kept where a later check decides less.
+    fs::remove_file(folder.at(RUN).join("verdict.json")).unwrap();
     folder.command(&format!("check ./{RUN}"), 2);
     for text in outputs(&folder) {
         assert!(
