@@ -3,7 +3,10 @@
 use crate::check::tour;
 pub use crate::{
     api::writes::{API_WRITES, need_writes},
-    check::{command::Command, options::refuse_those_of_user},
+    check::{
+        command::{Command, Unasked},
+        options::refuse_those_of_user,
+    },
 };
 
 /// Whether the system's procedure of this name is a tour that needs holdings.

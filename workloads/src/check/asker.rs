@@ -11,7 +11,7 @@ use tokio::{
 pub use super::command::shell_variables;
 use super::{
     answer::{Answer, Difference, Expectation},
-    command::Command,
+    command::{Command, Unasked},
     interface::{Asked, HttpCall, SqlRoute},
     question::{HttpQuestion, Question, Request},
 };
@@ -99,9 +99,19 @@ impl Asker {
         &self,
         system: &dyn System,
         question: &Question,
-        (node, audience): (&Node, &Audience),
+        target: (&Node, &Audience),
         picked: &Values,
     ) -> Result<Reply, String> {
+        Ok(self.try_ask(system, question, target, picked).await?)
+    }
+
+    pub(super) async fn try_ask(
+        &self,
+        system: &dyn System,
+        question: &Question,
+        (node, audience): (&Node, &Audience),
+        picked: &Values,
+    ) -> Result<Reply, Unasked> {
         let mut values = self.values(system, node, audience)?;
         values.extend(picked.clone());
         let value = |name: &str| values.get(name).cloned();

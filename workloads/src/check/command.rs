@@ -34,12 +34,33 @@ pub struct Command<'a> {
     pub expected: Expected,
 }
 
+/// Why a step has not asked the product.
+pub enum Unasked {
+    /// The shell could not run the command, so another try would end alike.
+    Mistake(String),
+    /// Any other reason, such as a node that cannot be reached.
+    Hindered(String),
+}
+
+impl From<String> for Unasked {
+    fn from(why: String) -> Self {
+        Self::Hindered(why)
+    }
+}
+
+impl From<Unasked> for String {
+    fn from(unasked: Unasked) -> Self {
+        let (Unasked::Mistake(why) | Unasked::Hindered(why)) = unasked;
+        why
+    }
+}
+
 impl Command<'_> {
-    /// `Err` if the node could not be reached, or if the shell could not run the command.
-    pub async fn run(&self, system: &dyn System, node: &Node) -> Result<Output, String> {
+    pub async fn run(&self, system: &dyn System, node: &Node) -> Result<Output, Unasked> {
         let exec = self.exec(shell_variables(system, node));
         let output = node.transport.exec(exec).await;
-        self.require_no_mistake(output.map_err(|error| chain(&error))?)
+        let output = output.map_err(|error| chain(&error))?;
+        self.require_no_mistake(output).map_err(Unasked::Mistake)
     }
 
     fn exec(&self, mut variables: Vec<(String, String)>) -> Exec {

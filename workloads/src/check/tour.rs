@@ -13,6 +13,7 @@ use harness_lab::Node;
 use super::{
     Catalog, Check, CheckOrigin, CheckStep,
     asker::{Asker, Audience, Reply, Values},
+    command::Unasked,
     question::Question,
 };
 use crate::{
@@ -50,6 +51,12 @@ pub struct TourStop {
     pub place: String,
     /// `Err` if the harness could not ask.
     pub reply: Result<Reply, String>,
+}
+
+/// A [`TourStop`] that still tells a mistake of the step from another reason not to ask.
+struct Stop {
+    place: String,
+    reply: Result<Reply, Unasked>,
 }
 
 impl Check {
@@ -95,21 +102,34 @@ impl Tour {
     pub async fn make(
         &self,
         system: &dyn System,
-        (asker, audience): (&Asker, &Audience),
+        askers: (&Asker, &Audience),
         on_reply: &mut (dyn FnMut(usize, &Node, &Reply) + Send),
     ) -> Result<(), TourStop> {
+        let made = self.try_make(system, askers, on_reply).await;
+        made.map_err(|Stop { place, reply }| TourStop {
+            place,
+            reply: reply.map_err(String::from),
+        })
+    }
+
+    async fn try_make(
+        &self,
+        system: &dyn System,
+        (asker, audience): (&Asker, &Audience),
+        on_reply: &mut (dyn FnMut(usize, &Node, &Reply) + Send),
+    ) -> Result<(), Stop> {
         for (index, (step, question)) in self.check.steps.iter().zip(&self.questions).enumerate() {
             if offer::lacking(system, &step.written.needs).is_some() {
                 continue;
             }
-            let stop = |reply| TourStop {
+            let stop = |reply| Stop {
                 place: self.check.place_of(step),
                 reply,
             };
             let nodes = asked_nodes(system, step.written.via.as_deref(), audience).await;
-            for node in nodes.map_err(|why| stop(Err(why)))? {
+            for node in nodes.map_err(|why| stop(Err(why.into())))? {
                 let no_picks = Values::new();
-                let asked = asker.ask(system, question, (&node, audience), &no_picks);
+                let asked = asker.try_ask(system, question, (&node, audience), &no_picks);
                 let reply = asked.await.map_err(|why| stop(Err(why)))?;
                 on_reply(index, &node, &reply);
                 if reply.difference.is_some() {
@@ -134,20 +154,25 @@ impl Tour {
         let (asker, mut count) = (Asker::default(), 0);
         let mut count_reply = |_: usize, _: &Node, _: &Reply| count += 1;
         let made = self
-            .make(system, (&asker, &audience), &mut count_reply)
+            .try_make(system, (&asker, &audience), &mut count_reply)
             .await;
-        let Err(TourStop { place, reply }) = made else {
+        let Err(Stop { place, reply }) = made else {
             return Ok(format!("{count} requests got the expected answers"));
         };
-        let error = match reply {
+        let error = |kind, text| op_error(kind, format!("{place}: {text}"));
+        Err(match reply {
             Ok(reply) => {
                 // A report takes the cause from the first line of a message.
                 let text = reply.to_string().replace('\n', "; ");
-                op_error(WRONG_ANSWER, format!("{place}: {text}"))
+                ChangeError::Indeterminate(error(WRONG_ANSWER, text))
             }
-            Err(why) => op_error(NoAnswer::ConnectionLost.as_str(), format!("{place}: {why}")),
-        };
-        Err(ChangeError::Indeterminate(error))
+            Err(Unasked::Mistake(why)) => {
+                ChangeError::Refused(error(NoAnswer::Nonsense.as_str(), why))
+            }
+            Err(Unasked::Hindered(why)) => {
+                ChangeError::Indeterminate(error(NoAnswer::ConnectionLost.as_str(), why))
+            }
+        })
     }
 }
 

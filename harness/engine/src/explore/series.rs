@@ -27,7 +27,7 @@ use super::{
     planning::default_overtime,
     random::episode::Episode,
     state::SearchState,
-    survey::{Survey, SurveySituation},
+    survey::{Survey, SurveySituation, is_alone},
     trial::Trial,
     vocabulary::Vocabulary,
 };
@@ -194,11 +194,16 @@ impl<'a> Explorer<'a> {
     /// Stores the state of the search. Returns the failure that ended the search, or else a failure to store.
     fn finish(self) -> Result<(), Failure> {
         let spent_ms = self.recorder.spent_ms();
+        let is_cut_survey = is_alone(&self.exploration)
+            && !self.has_stopped_at_finding
+            && self.state.survey.next_walk(&self.survey, &[]).is_some();
         let campaign = self.recorder.campaign;
         campaign.plan.spent_ms = spent_ms;
         let was_interrupted = self.pool.is_stopped() && !self.has_stopped_at_finding;
         campaign.plan.state = if was_interrupted || self.failure.is_some() {
             CampaignState::Unfinished
+        } else if is_cut_survey {
+            CampaignState::BudgetSpent
         } else {
             CampaignState::Complete
         };

@@ -146,6 +146,14 @@ impl CampaignSummary {
 
     /// Whether a configuration that showed the signature last time has a judged run.
     fn has_tried(&self, past: &PastSignature) -> bool {
+        // An exploration is one configuration, and one that ended early may not have come to that signature's situation.
+        if let Some(exploration) = &self.exploration {
+            let findings = &exploration.result.findings;
+            let has_stopped = exploration.stops_at_first && findings.iter().any(|it| !it.is_known);
+            if has_stopped || self.state != CampaignState::Complete {
+                return false;
+            }
+        }
         let mut judged = self
             .configurations
             .iter()

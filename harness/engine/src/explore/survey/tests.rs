@@ -1,7 +1,7 @@
 use std::collections::BTreeSet;
 
 use harness_core::{
-    campaign::{CampaignRun, Shard},
+    campaign::{CampaignRun, CampaignState, Shard},
     event::Process,
     history::{History, Operation, Outcome},
     membership::FailBy,
@@ -576,6 +576,7 @@ fn a_signature_is_gone_only_if_its_check_was_tried_again() {
         };
         let mut plan = plan(&given.with_given("only", only), exploration).unwrap();
         plan.started_wall_ns = history.campaigns.len() as u64;
+        plan.state = CampaignState::Complete;
         let run = CampaignRun {
             verdict: Some(Verdict::Invalid),
             signatures,
@@ -601,6 +602,9 @@ fn a_signature_is_gone_only_if_its_check_was_tried_again() {
         let next = summary(only, Vec::new(), &history);
         assert_eq!(next.absence(&next.gone[0]), said, "{only:?}");
     }
+    let mut cut_short = summary(None, Vec::new(), &history);
+    cut_short.state = CampaignState::BudgetSpent;
+    assert_eq!(cut_short.absence(&cut_short.gone[0]), "not tried");
 }
 
 #[test]
