@@ -22,7 +22,7 @@ struct Open {
 
 #[tokio::test(start_paused = true)]
 async fn every_script_of_a_released_ledger_is_run_where_it_belongs() {
-    let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("../results/golden/released");
+    let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("../harness/cli/tests/golden/released");
     let files = ["open.jsonl", "b4ee8eed/open.jsonl", "0d743728/open.jsonl"];
     let frozen = files
         .map(|file| fs::read_to_string(folder.join(file)).expect(file))

@@ -104,7 +104,7 @@ fn runs_in(folder: &Path, found: &mut Vec<PathBuf>) {
 #[test]
 fn stored_runs_keep_their_verdicts_when_cut_where_their_waits_could_have_ended() {
     let mut folders = Vec::new();
-    let golden = Path::new(env!("CARGO_MANIFEST_DIR")).join("../results/golden");
+    let golden = Path::new(env!("CARGO_MANIFEST_DIR")).join("../harness/cli/tests/golden");
     runs_in(&golden, &mut folders);
     if let Some(more) = std::env::var_os("MEMBERSHIP_STORED") {
         runs_in(Path::new(&more), &mut folders);

@@ -1,6 +1,6 @@
 //! The lab and image that a dry run selects. Needs no root, lab or server.
 
-use crate::support::{Folder, expect_code, stderr, stdout};
+use crate::support::{Folder, expect_code, golden, stderr, stdout};
 use serde_json::Value;
 
 /// A dry run with `lab` as the content of lab.yaml.
@@ -96,11 +96,7 @@ fn a_suite_without_lxd_is_refused() {
 /// With a running SSH lab, the remedy must not be `--nodes`, which would switch to containers.
 #[test]
 fn too_few_ssh_machines_suggests_editing_lab_yaml() {
-    let golden = concat!(
-        env!("CARGO_MANIFEST_DIR"),
-        "/../../results/golden/released/states/machines/lab.json"
-    );
-    let lab = std::fs::read(golden).expect("a golden lab");
+    let lab = std::fs::read(golden("released/states/machines/lab.json")).expect("a golden lab");
     let mut lab: Value = serde_json::from_slice(&lab).expect("JSON");
     for nodes in ["/nodes", "/spec/nodes"] {
         let nodes = lab.pointer_mut(nodes).and_then(Value::as_array_mut);

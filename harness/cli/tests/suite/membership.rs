@@ -3,7 +3,7 @@
 
 use std::collections::BTreeSet;
 
-use crate::support::{Folder, checker, expect_code, harness, stdout};
+use crate::support::{Folder, checker, expect_code, golden, harness, stdout};
 use serde_json::Value;
 
 /// Common arguments: a short load and frequent samples.
@@ -286,8 +286,8 @@ fn an_interrupt_ends_a_later_phase_too() {
 }
 
 /// Checks a golden run. These have no logs, so tests ignore the log-based checkers.
-fn golden(name: &str) -> Value {
-    let folder = format!("{}/../../results/golden/{name}", env!("CARGO_MANIFEST_DIR"));
+fn check_golden(name: &str) -> Value {
+    let folder = golden(name).display().to_string();
     let output = harness()
         .args(["check", &folder, "--dry-run", "--json"])
         .output()
@@ -300,7 +300,7 @@ fn golden(name: &str) -> Value {
 #[test]
 fn witnesses_of_golden_runs_are_verified() {
     for name in ["killed-joiner", "eight-joins", "leader-is-spare"] {
-        let folder = format!("{}/../../results/golden/{name}", env!("CARGO_MANIFEST_DIR"));
+        let folder = golden(name).display().to_string();
         let output = harness()
             .args(["check", &folder, "--dry-run", "--verify"])
             .output()
@@ -360,7 +360,7 @@ fn expect_half_members(verdict: &Value, members: &[&str], others: &[&str]) {
 /// and a forced removal.
 #[test]
 fn the_golden_killed_joiner_is_judged_as_it_was_recorded() {
-    let verdict = golden("killed-joiner");
+    let verdict = check_golden("killed-joiner");
     expect_half_members(&verdict, &["n2", "n4"], &["convergence-time"]);
     // The story has LXD's errors and the repair that worked.
     for story in stories(&verdict, "membership-progress") {
@@ -382,7 +382,7 @@ fn findings_agree_on_when_a_member_became_half_joined() {
         ("killed-joiner", ["n2 12.05 s", "n4 6.05 s"]),
         ("eight-joins", ["n4 6.01 s", "n11 6.01 s"]),
     ] {
-        let verdict = golden(name);
+        let verdict = check_golden(name);
         for invariant in ["three-source-agreement", "no-pending", "info-join-atomic"] {
             let stories = stories(&verdict, invariant);
             for (story, time) in stories.iter().zip(times) {
@@ -404,7 +404,7 @@ fn findings_agree_on_when_a_member_became_half_joined() {
 /// Raft's configuration lists the leader as a spare on every node, and the other sources agree.
 #[test]
 fn a_leader_listed_as_spare_is_found() {
-    let verdict = golden("leader-is-spare");
+    let verdict = check_golden("leader-is-spare");
     assert_eq!(
         by_verdict(&verdict, "invalid"),
         ["leader-is-voter".to_owned()].into()
@@ -424,7 +424,7 @@ fn a_leader_listed_as_spare_is_found() {
 /// members, but the cluster does not find them.
 #[test]
 fn the_golden_eight_joins_are_judged_as_they_were_recorded() {
-    let verdict = golden("eight-joins");
+    let verdict = check_golden("eight-joins");
     expect_half_members(&verdict, &["n4", "n11"], &["convergence-time", "no-hang"]);
     for story in stories(&verdict, "membership-progress") {
         for words in ["already clustered", "Cluster member not found"] {

@@ -2,7 +2,7 @@
 
 use std::{fs, process::Output};
 
-use crate::support::{Folder, checker, expect_code, harness, stderr, stdout};
+use crate::support::{Folder, checker, expect_code, golden, harness, stderr, stdout};
 use harness_config::yaml::Document;
 use harness_core::{
     signature::Signature,
@@ -245,8 +245,7 @@ fn a_try_whose_assertions_were_all_passed_over_could_not_tell() {
 
 #[test]
 fn the_checker_membership_stands_for_all_invariants() {
-    let ghost =
-        std::path::Path::new(env!("CARGO_MANIFEST_DIR")).join("../../results/golden/released");
+    let ghost = golden("released");
     let run = LoadedRun::load_with_logs(RunFolder::at(
         &ghost.join("runs/lxd-membership-kill/20261218T020739Z-0263"),
     ))

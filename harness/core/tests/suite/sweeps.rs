@@ -1,11 +1,14 @@
 //! The golden sweeps parse, their ranges match their points, and they show LXD's known behaviour.
+//!
+//! `tests/sweeps` has the `sweep.json` of sweeps on LXD and Incus. Each name gives the suite or version, the operation, the
+//! target and the fault.
 
 use std::path::{Path, PathBuf};
 
 use harness_core::sweep::{FailBy, PointSummary, RepairKind, Sweep, fold};
 
 fn golden() -> Vec<(PathBuf, Sweep)> {
-    let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../results/golden/sweep");
+    let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/sweeps");
     let entries = std::fs::read_dir(folder).expect("golden sweeps");
     let paths = entries.map(|entry| entry.expect("an entry").path());
     paths

@@ -154,13 +154,20 @@ pub(super) fn write_results(folder: &Path, sweep: &Sweep) -> Result<(), Failure>
 mod tests {
     use super::*;
 
+    fn stored_sweep() -> Sweep {
+        let text = include_str!("../../../core/tests/sweeps/trixie-remove-removed-kill.json");
+        serde_json::from_str(text).unwrap()
+    }
+
     #[test]
     fn the_page_has_the_warnings_of_the_points() {
-        let golden = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../results/golden");
-        let text = std::fs::read(golden.join("sweep/trixie-remove-removed-kill.json")).unwrap();
-        let mut sweep: Sweep = serde_json::from_slice(&text).unwrap();
+        let run = concat!(
+            env!("CARGO_MANIFEST_DIR"),
+            "/../cli/tests/golden/released/runs/latest"
+        );
+        let mut sweep = stored_sweep();
         for result in &mut sweep.results[1..3] {
-            result.run = golden.join("released/runs/latest").display().to_string();
+            result.run = run.to_owned();
         }
         let folder = tempfile::tempdir().unwrap();
         write_results(folder.path(), &sweep).unwrap();
@@ -170,13 +177,7 @@ mod tests {
 
     #[test]
     fn resume_requires_the_original_versions() {
-        let golden = concat!(
-            env!("CARGO_MANIFEST_DIR"),
-            "/../../results/golden/sweep/trixie-remove-removed-kill.json"
-        );
-        let text = std::fs::read(golden).expect("a golden sweep");
-        let sweep: Sweep = serde_json::from_slice(&text).expect("a sweep");
-        let head = sweep.head;
+        let head = stored_sweep().head;
         let mut versions = head.system_versions.clone();
         assert!(require_same_versions(&head, &versions).is_ok());
         versions.insert("lxd".to_owned(), "5.0.2-5+deb12u6".to_owned());

@@ -15,7 +15,7 @@ use harness_engine::results::{
 };
 use harness_run::{load::LoadedRun, store::RunFolder};
 
-use crate::support::{Folder, expect_code, harness, stdout};
+use crate::support::{Folder, expect_code, golden, harness, stdout};
 
 /// Patterns of the checker `logs` that a program's runtime prints as it dies.
 const LAST_WORDS: [&str; 5] = ["assertion", "fatal-signal", "go-runtime", "heap", "panic"];
@@ -117,7 +117,7 @@ fn is_death_by_own_code(signature: &Signature) -> bool {
 
 #[test]
 fn a_crash_without_a_known_entry_never_passes() {
-    let stored = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../results/golden/released/runs");
+    let stored = golden("released/runs");
     let known = load(&stored.join("lxd-membership-kill/20261218T020739Z-0263"));
     assert_eq!(assess(&known, &[]), Assessment::Usable);
     // This crash has left no stack, so no entry knows it.

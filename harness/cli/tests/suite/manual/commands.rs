@@ -71,7 +71,7 @@ fn each_command_of_the_manual_is_accepted() {
     let mut desk = Desk::new();
     let top = top();
     let samples = format!(
-        "ln -s '{0}/workloads' .; cp -r '{0}/results/golden/killed-joiner' .; harness check killed-joiner",
+        "ln -s '{0}/workloads' .; cp -r '{0}/harness/cli/tests/golden/killed-joiner' .; harness check killed-joiner",
         top.display()
     );
     expect_code(&desk.shell("project", PREPARATION), 0);

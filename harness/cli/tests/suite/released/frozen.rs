@@ -11,6 +11,8 @@ use std::{
 use serde::{Deserialize, de::DeserializeOwned};
 use serde_json::Value;
 
+use crate::support::golden;
+
 /// Fixed, because the test's environment is not passed on.
 const PATH: &str = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin";
 /// Maximum number of differences that a failed test prints.
@@ -20,9 +22,8 @@ pub const RELEASES: [&str; 6] = [
     ".", "ae00627", "b4ee8eed", "0d743728", "000a484e", "9210a16b",
 ];
 
-/// `results/golden/released`.
 pub fn folder() -> PathBuf {
-    Path::new(env!("CARGO_MANIFEST_DIR")).join("../../results/golden/released")
+    golden("released")
 }
 
 /// The lines of the frozen files of that name in all releases, each a JSON value.
@@ -210,7 +211,7 @@ pub fn only_corrections(frozen: &str, found: Vec<Difference>) {
     assert!(
         unlisted.is_empty(),
         "{count} differences from the released binary in {frozen}. Users rely on the released answer: restore it, \
-         or list a correction with its reason in results/golden/released/corrections.yaml.\n{unlisted:#?}"
+         or list a correction with its reason in harness/cli/tests/golden/released/corrections.yaml.\n{unlisted:#?}"
     );
 }
 

@@ -1,5 +1,5 @@
 //! Compares this binary with the output of the releases 8534c11, ae00627, b4ee8eed, 0d743728, 000a484e and 9210a16b,
-//! frozen in `results/golden/released`. A difference is a defect unless `corrections.yaml` lists it.
+//! frozen in `tests/golden/released`. A difference is a defect unless `corrections.yaml` lists it.
 
 mod answers;
 mod commands;

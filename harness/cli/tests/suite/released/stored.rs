@@ -20,7 +20,7 @@ use super::frozen::{CommandLine, NewKeys, compare, copy, folder, lines, only_cor
 /// How the released binary judged a stored run.
 #[derive(Deserialize)]
 struct ReleasedVerdict {
-    /// Its folder in `results/golden`, or in the archives.
+    /// Its folder in `tests/golden`, or in the archives.
     run: String,
     #[serde(default)]
     archives: Vec<String>,

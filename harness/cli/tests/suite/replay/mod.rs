@@ -1,25 +1,15 @@
 //! `replay` and `shrink`: recorded plans, the search against flaky oracles, and both commands on simulations.
 
-use std::{
-    fs,
-    path::{Path, PathBuf},
-    process::Output,
-};
+use std::{fs, path::Path, process::Output};
 
 use serde_json::{Value, json};
 
 mod consent;
 mod search;
 
-use crate::support::{Folder, expect_code, harness, stderr, stdout};
+use crate::support::{Folder, expect_code, golden, harness, stderr, stdout};
 
 const LOST_WRITE: &str = "run --system sim --workload set --plant lost-write --time-limit 1 --rate 500 --seed 1 --nodes 2 --concurrency 2";
-
-fn golden(path: &str) -> PathBuf {
-    Path::new(env!("CARGO_MANIFEST_DIR"))
-        .join("../../results/golden")
-        .join(path)
-}
 
 /// Runs a command line in `folder`, which is also its results folder.
 #[track_caller]

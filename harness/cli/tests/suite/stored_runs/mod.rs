@@ -15,7 +15,7 @@ use std::{
     process::Output,
 };
 
-use crate::support::{Folder, expect_code, harness, stderr, stdout};
+use crate::support::{Folder, expect_code, golden, harness, stderr, stdout};
 use rustix::fs::{FlockOperation, flock};
 use serde_json::{Value, json};
 
@@ -26,12 +26,6 @@ const CRASH: &str = "runs/dqlite-set-io-error+lose-writes/20261218T045214Z-04c9"
 /// Users keep ids in their files of known signatures, so these must not change.
 const GHOST_ID: &str = "5ae53999";
 const CRASH_ID: &str = "cb98f7f2";
-
-fn golden(path: &str) -> PathBuf {
-    Path::new(env!("CARGO_MANIFEST_DIR"))
-        .join("../../results/golden")
-        .join(path)
-}
 
 fn write(path: &Path, contents: impl AsRef<[u8]>) {
     fs::create_dir_all(path.parent().unwrap()).unwrap();

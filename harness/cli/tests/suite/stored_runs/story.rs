@@ -1,6 +1,6 @@
 //! What terminal, summary and page tell of a stored run.
 
-use std::process::Command;
+use std::{fs, process::Command};
 
 use serde_json::{Value, json};
 
