@@ -28,6 +28,7 @@ use super::{
 };
 use crate::holdings::RequestsUnderWay;
 
+pub(super) mod envelope;
 mod https;
 pub(super) mod joins;
 pub(super) mod obstacle;

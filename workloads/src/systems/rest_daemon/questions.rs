@@ -3,11 +3,12 @@
 use std::{net::SocketAddr, time::Duration};
 
 use harness_lab::Node;
-use hyper::{Method, StatusCode, body::Bytes};
-use serde_json::{Value, json};
+use hyper::{StatusCode, body::Bytes};
+use serde_json::json;
 
 use super::{
     Product, RestDaemon,
+    envelope::{Envelope, OperationEnd},
     https::{HttpsRequest, Identity},
     rest::RestError,
 };
@@ -61,16 +62,21 @@ impl<P: Product> RestDaemon<P> {
         sent: Result<(StatusCode, Bytes), RestError>,
     ) -> Result<Answer, RestError> {
         let (status, body) = sent?;
-        let response: Value = serde_json::from_slice(&body).unwrap_or_default();
-        let operation = response["operation"].as_str();
-        let Some(operation) = operation.filter(|_| response["type"] == "async") else {
-            return Ok(unwrapped(answer_of(status, &body)));
-        };
-        let path = format!("{}/wait", operation.split('?').next().unwrap_or_default());
-        let (status, body) = self
-            .rest_bytes(call.to, None, &Method::GET, &path, &[], call.limit)
-            .await?;
-        Ok(end_of_operation(answer_of(status, &body)))
+        match Envelope::decode(&body) {
+            // Some routes answer with a file or a text.
+            Err(_) => Ok(answer_of(status, &body)),
+            Ok(Envelope::Async { operation }) => {
+                let waited = self.wait_for_operation(call.to, &operation, call.limit);
+                waited.await.map(answer_of_operation)
+            }
+            // The check itself has asked for an operation, and that has failed.
+            Ok(Envelope::Sync { metadata })
+                if metadata["class"].is_string() && metadata["status"] == "Failure" =>
+            {
+                Ok(answer_of_operation(OperationEnd::of(metadata)))
+            }
+            Ok(envelope) => envelope.into_metadata().map(Answer::Success),
+        }
     }
 
     pub(in crate::systems) async fn ask_sql(
@@ -86,39 +92,20 @@ impl<P: Product> RestDaemon<P> {
     }
 }
 
-/// Takes the daemon's envelope off. The end of an operation has its error inside.
-fn unwrapped(answer: Answer) -> Answer {
-    let mut response = answer.content();
-    let refusal = |code: &Value, message: &Value| Answer::Refusal {
-        code: code.as_u64().and_then(|code| code.try_into().ok()),
-        content: message.clone(),
-    };
-    let metadata = &response["metadata"];
-    match response["type"].as_str() {
-        Some("error") => refusal(&response["error_code"], &response["error"]),
-        Some("sync") if metadata["class"].is_string() && metadata["status"] == "Failure" => {
-            refusal(&metadata["status_code"], &metadata["err"])
-        }
-        Some("sync") => Answer::Success(response["metadata"].take()),
-        _ => answer,
-    }
-}
-
-/// What the wait for an operation says about the request that began it. The wait itself succeeds however that ends.
-fn end_of_operation(of_wait: Answer) -> Answer {
-    let answer = unwrapped(of_wait);
-    let Answer::Success(operation) = &answer else {
-        return answer;
-    };
-    match operation["status"].as_str() {
-        Some("Success") => answer,
-        Some("Cancelled") => Answer::Refusal {
+/// What the end of an operation says about the request that began it.
+fn answer_of_operation(end: OperationEnd) -> Answer {
+    match end {
+        OperationEnd::Succeeded(record) => Answer::Success(record),
+        OperationEnd::Failed { code, message } => Answer::Refusal {
+            code: Some(code),
+            content: message.into(),
+        },
+        OperationEnd::Cancelled => Answer::Refusal {
             code: None,
             content: "the operation was cancelled".into(),
         },
-        _ => Answer::Missing(format!(
-            "the operation has not ended; its status is {}",
-            operation["status"]
+        OperationEnd::Unfinished(status) => Answer::Missing(format!(
+            "the operation has not ended; its status is {status}"
         )),
     }
 }
@@ -148,8 +135,7 @@ mod tests {
             ("Cancelled", Outcome::Fail),
             ("Running", Outcome::Info),
         ] {
-            let of_wait = json!({"type": "sync", "metadata": {"class": "token", "status": status}});
-            let answer = end_of_operation(Answer::Success(of_wait));
+            let answer = answer_of_operation(OperationEnd::of(json!({"status": status})));
             assert_eq!(answer.outcome(), outcome, "{status}");
         }
     }

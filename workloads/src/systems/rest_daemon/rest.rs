@@ -1,7 +1,4 @@
 //! The REST interface on a daemon's unix socket, and the queries and availability probes that use it.
-//!
-//! An answer is `{"type":"sync","status_code":200,"metadata":…}`, or
-//! `{"type":"error","error_code":404,"error":"…"}`.
 
 use std::{sync::Arc, time::Duration};
 
@@ -15,7 +12,7 @@ use serde::Deserialize;
 use serde_json::{Value, json};
 use thiserror::Error;
 
-use super::{Product, RestDaemon};
+use super::{Product, RestDaemon, envelope::Envelope};
 use crate::{
     client::{Client, Clients, Completion, Invocation, PerNode, op_error},
     systems::{
@@ -95,30 +92,9 @@ impl RestError {
     }
 }
 
-#[derive(Deserialize)]
-struct RestResponse {
-    #[serde(rename = "type")]
-    kind: String,
-    #[serde(default)]
-    error_code: u16,
-    #[serde(default)]
-    error: String,
-    #[serde(default)]
-    metadata: Value,
-}
-
 /// Returns a response's metadata, or its error.
-pub(super) fn parse(body: &[u8]) -> Result<Value, RestError> {
-    let answer: RestResponse =
-        serde_json::from_slice(body).map_err(|error| RestError::Malformed(error.to_string()))?;
-    match answer.kind.as_str() {
-        "sync" => Ok(answer.metadata),
-        "error" => Err(RestError::Answer {
-            code: answer.error_code,
-            message: answer.error,
-        }),
-        other => Err(RestError::Malformed(format!("an answer of type `{other}`"))),
-    }
+fn parse(body: &[u8]) -> Result<Value, RestError> {
+    Envelope::decode(body)?.into_metadata()
 }
 
 #[derive(Deserialize)]

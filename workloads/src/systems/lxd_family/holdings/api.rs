@@ -23,12 +23,12 @@ use crate::{
     client::op_error,
     systems::{
         lxd_family::{Cluster, Flavor},
-        rest_daemon::rest::RestError,
+        rest_daemon::{
+            envelope::{Envelope, OperationEnd},
+            rest::RestError,
+        },
     },
 };
-
-/// The `status_code` of an operation that has succeeded.
-const SUCCESS: u64 = 200;
 
 /// The API of one member, until a deadline.
 pub(super) struct Api<'a, F: Flavor> {
@@ -49,40 +49,30 @@ pub(super) fn unanswered(error: &RestError) -> ChangeError {
     }
 }
 
-/// The answer as JSON, or the error in it. The wait for an operation sends the status 200 before it waits, so only the
-/// body shows whether it has failed.
-pub(super) fn decode(status: StatusCode, body: &[u8]) -> Result<Value, ChangeError> {
-    let answer: Value = serde_json::from_slice(body)
-        .map_err(|error| unanswered(&RestError::Malformed(error.to_string())))?;
-    if status.is_success() && answer["type"] != "error" {
-        return Ok(answer);
-    }
-    let message = match answer["error"].as_str() {
-        Some(text) if !text.is_empty() => text.to_owned(),
+/// The envelope of a response, unless it has an error.
+pub(super) fn decode(status: StatusCode, body: &[u8]) -> Result<Envelope, ChangeError> {
+    let message = match Envelope::decode(body).map_err(|error| unanswered(&error))? {
+        Envelope::Error { error, .. } if !error.is_empty() => error,
+        envelope @ (Envelope::Sync { .. } | Envelope::Async { .. }) if status.is_success() => {
+            return Ok(envelope);
+        }
         _ => format!("the daemon answered {status} with an error that has no text"),
     };
-    Err(match status.is_client_error() {
-        true => ChangeError::Refused(op_error(REFUSED, message)),
-        false => ChangeError::Indeterminate(op_error(FAILED, message)),
-    })
+    if status.is_client_error() {
+        Err(ChangeError::Refused(op_error(REFUSED, message)))
+    } else {
+        Err(ChangeError::Indeterminate(op_error(FAILED, message)))
+    }
 }
 
-/// The outcome of an operation, from the answer to the wait for it. Older releases answer with the failed operation,
-/// and newer ones with its error alone.
-fn outcome_of_operation(waited: Result<Value, ChangeError>) -> Result<(), ChangeError> {
-    let operation = waited.map_err(|error| match error {
-        // The operation is unknown by now, as after the restart of its member.
-        ChangeError::Refused(error) if error.kind == REFUSED => {
-            ChangeError::Indeterminate(op_error(FAILED, error.message))
-        }
-        error => partly_done(error),
-    })?;
-    if operation["status_code"] == SUCCESS {
-        return Ok(());
-    }
-    let message = match operation["err"].as_str() {
-        Some(text) if !text.is_empty() => text.to_owned(),
-        _ => format!("the operation has the status {}", operation["status"]),
+/// An operation has begun its work, so it is never refused, even if its member has forgotten it since a restart.
+fn outcome_of_operation(end: OperationEnd) -> Result<(), ChangeError> {
+    let message = match end {
+        OperationEnd::Succeeded(_) => return Ok(()),
+        OperationEnd::Failed { message, .. } if !message.is_empty() => message,
+        OperationEnd::Failed { .. } => r#"the operation has the status "Failure""#.to_owned(),
+        OperationEnd::Cancelled => r#"the operation has the status "Cancelled""#.to_owned(),
+        OperationEnd::Unfinished(status) => format!("the operation has the status {status}"),
     };
     Err(ChangeError::Indeterminate(op_error(FAILED, message)))
 }
@@ -107,7 +97,8 @@ impl<F: Flavor> Api<'_, F> {
     /// The metadata of the answer.
     pub async fn get(&self, path: &str) -> Result<Value, ChangeError> {
         let (status, body) = self.exchange(&Method::GET, path, &[]).await?;
-        Ok(decode(status, &body)?["metadata"].take())
+        let metadata = decode(status, &body)?.into_metadata();
+        metadata.map_err(|error| unanswered(&error))
     }
 
     pub async fn post(&self, path: &str, body: &Value) -> Result<(), ChangeError> {
@@ -126,14 +117,17 @@ impl<F: Flavor> Api<'_, F> {
         body: &[u8],
     ) -> Result<(), ChangeError> {
         let (status, body) = self.exchange(method, path, body).await?;
-        let answer = decode(status, &body)?;
-        let Some(id) = answer["metadata"]["id"]
-            .as_str()
-            .filter(|_| answer["type"] == "async")
-        else {
+        let Envelope::Async { operation } = decode(status, &body)? else {
             return Ok(());
         };
-        outcome_of_operation(self.get(&format!("/1.0/operations/{id}/wait")).await)
+        let waited = self
+            .cluster
+            .wait_for_operation(self.via, &operation, self.left());
+        outcome_of_operation(
+            waited
+                .await
+                .map_err(|error| partly_done(unanswered(&error)))?,
+        )
     }
 }
 
@@ -141,44 +135,19 @@ impl<F: Flavor> Api<'_, F> {
 mod tests {
     use super::*;
 
-    fn waited(status: u16, body: &str) -> Result<(), ChangeError> {
-        let answer = decode(StatusCode::from_u16(status).unwrap(), body.as_bytes());
-        outcome_of_operation(answer.map(|mut answer| answer["metadata"].take()))
-    }
-
     #[test]
-    fn a_failed_operation_has_its_error_in_each_form_of_the_answer() {
-        let success = r#"{"type":"sync","metadata":{"status":"Success","status_code":200}}"#;
-        assert_eq!(waited(200, success), Ok(()));
-        for (status, body, expected) in [
-            (
-                200,
-                r#"{"type":"error","error_code":500,"error":"Failed to run: forkstart","metadata":null}"#,
-                "Failed to run: forkstart",
-            ),
-            (
-                200,
-                r#"{"type":"error","error_code":409,"error":"It exists already","metadata":null}"#,
-                "It exists already",
-            ),
-            (
-                200,
-                r#"{"type":"sync","metadata":{"status":"Failure","status_code":400,"err":"No space"}}"#,
-                "No space",
-            ),
-            (
-                200,
-                r#"{"type":"sync","metadata":{"status":"Cancelled","status_code":401,"err":""}}"#,
-                "the operation has the status \"Cancelled\"",
-            ),
-            (
-                404,
-                r#"{"type":"error","error_code":404,"error":"Operation not found"}"#,
-                "Operation not found",
-            ),
-        ] {
-            let error = ChangeError::Indeterminate(op_error(FAILED, expected));
-            assert_eq!(waited(status, body), Err(error));
-        }
+    fn only_an_error_of_the_client_is_a_refusal() {
+        let body = br#"{"type":"error","error_code":404,"error":"Not found"}"#;
+        let error = |status| decode(status, body).unwrap_err();
+        let refused = ChangeError::Refused(op_error(REFUSED, "Not found"));
+        assert_eq!(error(StatusCode::NOT_FOUND), refused);
+        let unknown = ChangeError::Indeterminate(op_error(FAILED, "Not found"));
+        assert_eq!(error(StatusCode::INTERNAL_SERVER_ERROR), unknown);
+
+        let forgotten = OperationEnd::Failed {
+            code: 404,
+            message: "Not found".to_owned(),
+        };
+        assert_eq!(outcome_of_operation(forgotten), Err(unknown));
     }
 }
