@@ -7,6 +7,7 @@
 
 use harness_core::{
     fault::FaultRecord,
+    internal::Effects,
     meta::{NodeMeta, ProcessExit},
     verdict::CheckInput,
 };
@@ -15,8 +16,6 @@ use harness_core::{
 pub(crate) const REFUSED: &str = "refused-damage";
 /// A heal is confirmed once the process runs, which can be before it has loaded its files.
 const LOAD_NS: u64 = 2_000_000_000;
-/// Faults that start the process again and leave its files alone.
-const PLAIN_RESTARTS: [&str; 3] = ["kill", "stop", "restart"];
 
 /// The damage that faults did to one node. Times are on that node's wall clock.
 pub(crate) struct NodeDamage<'a> {
@@ -64,7 +63,7 @@ impl<'a> NodeDamage<'a> {
             let after_heal_ns = first_exit_ns.filter(|ns| *ns > wall_ns(fault.healed_ns));
             let restart = own.clone().find(|other| {
                 let active = start_ns(other)..=wall_ns(other.healed_ns);
-                PLAIN_RESTARTS.contains(&&*other.kind)
+                Effects::of(&other.kind).only_ends_process()
                     && after_heal_ns.is_some_and(|ns| active.contains(&ns))
             });
             let last = restart.unwrap_or(fault);

@@ -53,6 +53,7 @@ pub mod set_full;
 pub mod sql_errors;
 pub mod stats;
 mod stream;
+mod timeline;
 pub mod total_queue;
 pub mod txn;
 pub mod unique_ids;

@@ -7,6 +7,7 @@ use std::sync::LazyLock;
 
 use harness_core::{
     fault::FaultRecord,
+    internal::{Effect, Effects},
     log::MARGIN_NS,
     meta::{NodeMeta, ProcessExit},
     verdict::CheckInput,
@@ -27,8 +28,9 @@ pub(crate) fn exits<'a>(
     input: &CheckInput<'a>,
     node: &'a NodeMeta,
 ) -> Vec<(&'a ProcessExit, &'a FaultRecord)> {
-    let is_delay_here =
-        |fault: &&FaultRecord| fault.kind == "delay" && fault.nodes.contains(&node.name);
+    let is_delay_here = |fault: &&FaultRecord| {
+        Effects::of(&fault.kind).has(Effect::HoldsThread) && fault.nodes.contains(&node.name)
+    };
     let delays = input.faults.iter().filter(is_delay_here);
     let suspects: Vec<_> = delays
         .filter_map(|delay| Some((first_exit_during(input, node, delay)?, delay)))

@@ -14,14 +14,18 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use harness_core::{fault::FaultRecord, membership::invariants::Invariant, verdict::CheckInput};
+use harness_core::{
+    fault::FaultRecord,
+    internal::{Effect, Effects},
+    membership::invariants::Invariant,
+    verdict::CheckInput,
+};
 use serde::{Deserialize, Serialize};
 
 use crate::{availability, membership, service, words::seconds};
 
 /// The file of a run. It reaches a checker as the log of a node with this name.
 pub const FILE: &str = "processor.jsonl";
-const CPU_FAULT: &str = "cpu";
 
 /// Whether the checker of this name judges by a bound on time, and so needs [`FILE`].
 pub fn is_read_by(checker: &str) -> bool {
@@ -100,7 +104,10 @@ pub(crate) struct ProcessorWaits(BTreeMap<(String, Option<String>), Vec<Processo
 impl ProcessorWaits {
     /// A malformed line is left out, and so excuses nothing.
     pub fn of(input: &CheckInput<'_>) -> Self {
-        let limits = Vec::from_iter(input.faults.iter().filter(|fault| fault.kind == CPU_FAULT));
+        let faults = input.faults.iter();
+        let limits: Vec<_> = faults
+            .filter(|fault| Effects::of(&fault.kind).has(Effect::LimitsProcessor))
+            .collect();
         let files = input.logs.iter().filter(|log| log.node == FILE);
         let lines = files.flat_map(|file| file.bytes.split(|byte| *byte == b'\n'));
         let mut waits = Self::default();

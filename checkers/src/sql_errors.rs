@@ -12,6 +12,7 @@ use std::{cell::LazyCell, ops::RangeInclusive, sync::LazyLock};
 use harness_core::{
     event::OpError,
     history::{Operation, Outcome},
+    internal::{Effect, Effects},
     meta::record::Measurements,
     operation::{ClusterChange, OperationKinds},
     seed::Seed,
@@ -41,8 +42,6 @@ pub(crate) const CHECKER: CheckerInfo = CheckerInfo {
     planted: || vec![planted()],
 };
 
-/// The fault that deletes a member's data.
-const WIPE: &str = "wipe";
 /// An operation that began before the end of a change has its answer within this time.
 const AFTER_CHANGE_NS: u64 = 5_000_000_000;
 const ALWAYS: RangeInclusive<u64> = 0..=u64::MAX;
@@ -129,7 +128,8 @@ impl SqlErrors {
 /// have a database of its own, and a change that did not succeed can leave it so.
 fn times_without_data_ns(input: &CheckInput<'_>) -> Vec<RangeInclusive<u64>> {
     let mut faults = input.faults.iter();
-    if faults.any(|fault| fault.kind == WIPE || fault.damaged_a_file())
+    if faults
+        .any(|fault| Effects::of(&fault.kind).has(Effect::DeletesData) || fault.damaged_a_file())
         || !Measurements::of(input.meta).shell_steps_ns.is_empty()
     {
         return vec![ALWAYS];

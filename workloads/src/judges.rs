@@ -6,6 +6,7 @@ use harness_checkers::{
     replicas, requests, revisions, service,
 };
 use harness_core::{
+    internal::{Effect, Effects},
     membership::{procedure, wrong::WRONG_REQUEST},
     meta::{
         Meta, RecordedChecker,
@@ -23,7 +24,7 @@ use crate::{
     workload::{self, Checkers, membership::SingleChange},
 };
 
-/// The faults that cut the power, or simulate that.
+/// The faults that cut the power, or simulate that, as they were released. The harness itself asks for a fault's effects.
 pub const POWER_CUTS: [&str; 2] = ["lose-writes", "power-cut"];
 
 /// The released name of [`POWER_CUTS`].
@@ -92,7 +93,7 @@ pub fn checker_options(meta: &Meta) -> Checkers {
         if meta
             .nemesis
             .iter()
-            .any(|kind| POWER_CUTS.contains(&&**kind))
+            .any(|kind| Effects::of(kind).has(Effect::LosesUnsyncedWrites))
         {
             all.push(("crashes", Value::Null));
         }

@@ -34,6 +34,7 @@ use std::collections::BTreeSet;
 use harness_core::{
     facts::WitnessFacts,
     history::{History, Outcome},
+    internal::{Effect, Effects},
     meta::record::RunSettings,
     operation::{ClusterChange, OperationKinds},
     verdict::{Budget, CheckInput, CheckResult, Checker, Severity, Verdict, VerdictFile, Witness},
@@ -196,7 +197,10 @@ fn losses_ns(input: &CheckInput<'_>, changes: &[ChangeRequest<'_>]) -> Vec<(u64,
             || change.changes(ClusterChange::DropsOthers);
         loses && change.outcome != Outcome::Fail
     });
-    let wipes = input.faults.iter().filter(|fault| fault.kind == "wipe");
+    let wipes = input
+        .faults
+        .iter()
+        .filter(|fault| Effects::of(&fault.kind).has(Effect::DeletesData));
     let wipes = wipes.map(|fault| (fault.intended_ns, fault.healed_ns.unwrap_or(u64::MAX)));
     losing
         .map(|change| (change.start_ns, change.end_ns))

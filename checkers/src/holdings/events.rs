@@ -1,30 +1,28 @@
 //! Lists what in a run concerns the holdings: requests, readings, changes of the members, faults and `shell` steps.
 
 use harness_core::{
-    fault::FaultRecord,
     history::{Operation, Outcome},
     holdings::{AUDIT, Audit, LIST, ProcedureResult, Request, USE},
-    membership::{
-        self, ChangeKind, member_of, procedure::ProcedureAttempt, refusal::NoAnswer, shell,
-    },
+    internal::Effect,
+    membership::{self, ChangeKind, member_of, procedure::ProcedureAttempt, refusal::NoAnswer},
     operation::{ClusterChange, OperationKinds},
     order::OrderBy,
     verdict::CheckInput,
 };
 use serde::Deserialize;
 
-use crate::words::end_ns;
+use crate::{
+    timeline::{InjectedFault, Timeline},
+    words::end_ns,
+};
 
-/// The fault that deletes a member's data.
-const WIPE: &str = "wipe";
-/// The faults that touch only the daemon or the network, so that a container runs on.
-const SPARING_FAULTS: [&str; 6] = [
-    "kill",
-    "pause",
-    "partition",
-    "slow",
-    "loss",
-    "leader-transfer",
+/// These touch only the daemon or the network, so that a container runs on.
+const SPARING_EFFECTS: [Effect; 5] = [
+    Effect::KillsProcess,
+    Effect::FreezesProcess,
+    Effect::CutsLinks,
+    Effect::DegradesLinks,
+    Effect::MovesLeader,
 ];
 
 pub(super) struct HoldingsEvent<'a> {
@@ -64,8 +62,9 @@ pub(super) fn events<'a>(input: &CheckInput<'a>) -> Vec<HoldingsEvent<'a>> {
             what,
         }));
     }
-    events.extend(input.faults.iter().flat_map(of_fault));
-    for (start_ns, end_ns) in shell::steps_ns(input.meta) {
+    let timeline = Timeline::of(input);
+    events.extend(timeline.faults.iter().flat_map(of_fault));
+    for (start_ns, end_ns) in timeline.shell_steps_ns {
         events.push(HoldingsEvent {
             start_ns,
             end_ns,
@@ -132,23 +131,27 @@ fn of_removal(removal: &Operation) -> Option<Happening<'_>> {
     (!(is_refused && was_never_sent)).then_some(Happening::Removal(member, removal))
 }
 
-fn of_fault<'a>(fault: &FaultRecord) -> Vec<HoldingsEvent<'a>> {
-    let kind = fault.kind.as_str();
-    if fault.asked_ns.or(fault.observed_ns).is_none() || SPARING_FAULTS.contains(&kind) {
+fn of_fault<'a>(fault: &InjectedFault<'_>) -> Vec<HoldingsEvent<'a>> {
+    if fault.effects.has_only(&SPARING_EFFECTS) {
         return Vec::new();
     }
-    let is_loss = kind == WIPE || fault.damaged_a_file();
+    let is_loss = fault.effects.has(Effect::DeletesData) || fault.record.damaged_a_file();
+    let happening = if is_loss {
+        Happening::Loss
+    } else {
+        Happening::Disturbance
+    };
     let start_ns = fault.intended_ns;
     let mut events = Vec::new();
     // Objects can come to the node until the heal.
-    for end_ns in [Some(start_ns), fault.healed_ns].into_iter().flatten() {
-        events.extend(fault.nodes.iter().map(|node| HoldingsEvent {
+    for end_ns in [Some(start_ns), fault.record.healed_ns]
+        .into_iter()
+        .flatten()
+    {
+        events.extend(fault.nodes().map(|node| HoldingsEvent {
             start_ns,
             end_ns,
-            what: match is_loss {
-                true => Happening::Loss(node.clone()),
-                false => Happening::Disturbance(node.clone()),
-            },
+            what: happening(node.to_owned()),
         }));
     }
     events

@@ -7,29 +7,25 @@ use std::collections::BTreeSet;
 use harness_core::{
     history::{Operation, Outcome},
     holdings::ObjectKind,
-    meta::observed::Observed,
     verdict::CheckInput,
 };
 
 use super::events::{Happening, HoldingsEvent};
-use crate::words::end_ns;
+use crate::{timeline::Timeline, words::end_ns};
 
 /// How long after a fault a member may still seem offline: an election, and several rounds of heartbeats.
 const SEEMS_OFFLINE_NS: u64 = 60_000_000_000;
 
 pub(super) struct Receivers<'a> {
-    input: CheckInput<'a>,
+    timeline: Timeline<'a>,
     events: &'a [HoldingsEvent<'a>],
-    /// Each change of the leader.
-    leaders: Vec<(u64, Option<String>)>,
 }
 
 impl<'a> Receivers<'a> {
     pub fn new(input: &CheckInput<'a>, events: &'a [HoldingsEvent<'a>]) -> Self {
         Self {
-            input: *input,
+            timeline: Timeline::of(input),
             events,
-            leaders: Observed::of_run(input.meta).leaders,
         }
     }
 
@@ -66,11 +62,9 @@ impl<'a> Receivers<'a> {
     /// The nodes that a fault or a procedure acted on in this time.
     fn disturbed(&self, from_ns: u64, until_ns: u64) -> BTreeSet<&'a str> {
         let mut nodes = BTreeSet::new();
-        for fault in self.input.faults {
-            let was_injected = fault.asked_ns.or(fault.observed_ns).is_some();
-            let was_over = fault.healed_ns.is_some_and(|healed_ns| healed_ns < from_ns);
-            if was_injected && fault.intended_ns <= until_ns && !was_over {
-                nodes.extend(fault.nodes.iter().map(String::as_str));
+        for fault in &self.timeline.faults {
+            if fault.intended_ns <= until_ns && from_ns <= fault.healed_ns {
+                nodes.extend(fault.nodes());
             }
         }
         for event in self.events {
@@ -86,11 +80,9 @@ impl<'a> Receivers<'a> {
 
     /// It is true also if the run has not recorded a leader for all of this time.
     fn may_have_led(&self, node: &str, from_ns: u64, until_ns: u64) -> bool {
-        let count_until = |at_ns| {
-            self.leaders
-                .partition_point(|(since_ns, _)| *since_ns <= at_ns)
-        };
-        let during = &self.leaders[count_until(from_ns).saturating_sub(1)..count_until(until_ns)];
+        let leaders = &self.timeline.observed.leaders;
+        let count_until = |at_ns| leaders.partition_point(|(since_ns, _)| *since_ns <= at_ns);
+        let during = &leaders[count_until(from_ns).saturating_sub(1)..count_until(until_ns)];
         let may_be_it = |(_, leader): &(u64, Option<String>)| {
             leader.as_deref().is_none_or(|leader| leader == node)
         };

@@ -32,7 +32,11 @@ use super::{
     rules::MembershipRules,
     shell::{self, ShellChange},
 };
-use crate::{processor::ProcessorWaits, words::TimeFormatter};
+use crate::{
+    processor::ProcessorWaits,
+    timeline::{InjectedFault, Timeline},
+    words::TimeFormatter,
+};
 
 /// One node's copy of a source.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
@@ -166,8 +170,8 @@ impl<'a> MembershipAnalysis<'a> {
             )
             .max()
             .unwrap_or(0);
-        let shell_steps = harness_core::membership::shell::steps_ns(input.meta);
-        let disturbances = disturbance::disturbances(input, &changes.all, &shell_steps);
+        let timeline = Timeline::of(input);
+        let disturbances = disturbance::disturbances(input, &changes.all, &timeline);
         let mut analysis = Self {
             input: *input,
             rules,
@@ -178,7 +182,7 @@ impl<'a> MembershipAnalysis<'a> {
             by_copy: by_place,
             by_sample,
             disturbances,
-            shell_steps,
+            shell_steps: timeline.shell_steps_ns,
             shell_changes: Vec::new(),
             procedures: ProcedureAttempt::all(operations, input.meta),
             windows: Vec::new(),
@@ -295,14 +299,12 @@ impl<'a> MembershipAnalysis<'a> {
 
     /// Faults that may have been active in the interval.
     pub fn faults_during(&self, from_ns: u64, until_ns: u64) -> Vec<&'a FaultRecord> {
-        self.input
-            .faults
-            .iter()
-            .filter(|fault| {
-                disturbance::fault_interval(fault)
-                    .is_some_and(|(start, end)| start <= until_ns && end >= from_ns)
-            })
-            .collect()
+        let injected = self.input.faults.iter().filter_map(InjectedFault::of);
+        let active = injected.filter(|fault| {
+            let (start_ns, end_ns) = disturbance::fault_interval(fault);
+            start_ns <= until_ns && end_ns >= from_ns
+        });
+        active.map(|fault| fault.record).collect()
     }
 
     /// Describes an operation, its outcome and the faults active during it. Ends with a full stop.

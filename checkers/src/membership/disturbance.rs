@@ -1,17 +1,17 @@
 //! When joins, removes, procedures, faults and `shell` steps disturbed the cluster, and the quiet windows between them.
 
 use harness_core::{
-    fault::FaultRecord,
     membership::{
         Purpose, change,
         procedure::{Agenda, ProcedureAttempt},
         standing::Change,
     },
-    meta::observed::Observed,
     operation::OperationKinds,
     order::OrderBy,
     verdict::CheckInput,
 };
+
+use crate::timeline::{FOREVER, InjectedFault, Timeline};
 
 /// The cause of a disturbance.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -61,16 +61,13 @@ impl QuietWindow {
     }
 }
 
-/// The interval in which a fault may have been active; `None` if it was never injected.
-pub(super) fn fault_interval(fault: &FaultRecord) -> Option<(u64, u64)> {
-    fault.asked_ns.or(fault.observed_ns)?;
+/// The interval in which a fault may have been active.
+pub(super) fn fault_interval(fault: &InjectedFault<'_>) -> (u64, u64) {
+    let record = fault.record;
     // The time at which a node healed itself is not recorded; the heal request is an upper bound.
-    let end_ns = fault.healed_ns.or(if fault.self_healed {
-        fault.heal_asked_ns
-    } else {
-        None
-    });
-    Some((fault.intended_ns, end_ns.unwrap_or(u64::MAX)))
+    let self_healed_ns = record.heal_asked_ns.filter(|_| record.self_healed);
+    let end_ns = record.healed_ns.or(self_healed_ns).unwrap_or(FOREVER);
+    (fault.intended_ns, end_ns)
 }
 
 /// Each procedure lasts until the last operation that was done to finish it.
@@ -101,7 +98,7 @@ fn of_procedures(input: &CheckInput<'_>) -> Vec<Disturbance> {
 pub(super) fn disturbances(
     input: &CheckInput<'_>,
     changes: &[Change<'_>],
-    shell_steps: &[(u64, u64)],
+    timeline: &Timeline<'_>,
 ) -> Vec<Disturbance> {
     let mut all = vec![Disturbance {
         cause: DisturbanceCause::Forming,
@@ -116,28 +113,38 @@ pub(super) fn disturbances(
         probe: change.purpose != Purpose::Load,
     }));
     all.extend(of_procedures(input));
-    let restarts = Observed::of_run(input.meta).restarts;
-    all.extend(restarts.iter().map(|(at_ns, _)| Disturbance {
-        cause: DisturbanceCause::Restart,
-        start_ns: *at_ns,
-        end_ns: *at_ns,
-        probe: false,
-    }));
-    all.extend(input.faults.iter().filter_map(|fault| {
-        let (start_ns, end_ns) = fault_interval(fault)?;
-        Some(Disturbance {
-            cause: DisturbanceCause::Fault(fault.id),
+    all.extend(
+        timeline
+            .observed
+            .restarts
+            .iter()
+            .map(|(at_ns, _)| Disturbance {
+                cause: DisturbanceCause::Restart,
+                start_ns: *at_ns,
+                end_ns: *at_ns,
+                probe: false,
+            }),
+    );
+    all.extend(timeline.faults.iter().map(|fault| {
+        let (start_ns, end_ns) = fault_interval(fault);
+        Disturbance {
+            cause: DisturbanceCause::Fault(fault.record.id),
             start_ns,
             end_ns,
             probe: false,
-        })
+        }
     }));
-    all.extend(shell_steps.iter().map(|(start_ns, end_ns)| Disturbance {
-        cause: DisturbanceCause::Shell,
-        start_ns: *start_ns,
-        end_ns: *end_ns,
-        probe: false,
-    }));
+    all.extend(
+        timeline
+            .shell_steps_ns
+            .iter()
+            .map(|(start_ns, end_ns)| Disturbance {
+                cause: DisturbanceCause::Shell,
+                start_ns: *start_ns,
+                end_ns: *end_ns,
+                probe: false,
+            }),
+    );
     all.order_by_key(|disturbance| disturbance.start_ns);
     all
 }

@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use harness_core::{
     fault::FaultRecord,
     history::Operation,
+    internal::{Effect, Effects},
     membership::{procedure::other_address, roster::host},
     verdict::CheckInput,
     view::{Member, Role, View},
@@ -120,17 +121,12 @@ impl<'a> Epoch<'a> {
         Vec::from_iter(voters(members).map(|one| self.node_of(one).unwrap_or("?"))).join(", ")
     }
 
-    /// The faults of these kinds that took effect on the node, in the order of the ledger.
-    pub fn faults_on(
-        &self,
-        node: &str,
-        kinds: &[&str],
-    ) -> impl DoubleEndedIterator<Item = &'a FaultRecord> {
-        self.input.faults.iter().filter(move |fault| {
-            kinds.contains(&fault.kind.as_str())
-                && fault.took_effect()
-                && fault.nodes.iter().any(|name| name == node)
-        })
+    /// The faults that took effect on the node, in the order of the ledger.
+    pub fn faults_on(&self, node: &str) -> impl DoubleEndedIterator<Item = &'a FaultRecord> {
+        self.input
+            .faults
+            .iter()
+            .filter(move |fault| fault.took_effect() && fault.nodes.iter().any(|name| name == node))
     }
 
     /// Whether the node may have lost what it had synced.
@@ -178,12 +174,20 @@ impl<'a> Epoch<'a> {
     pub fn side(&self, node: &'a str, from_ns: u64, until_ns: u64) -> Vec<&'a str> {
         let faults = || self.input.faults.iter();
         let is_in_force = |cut: &&FaultRecord| {
+            // A boot clears the rules, and a new address escapes them.
+            let has_booted = faults().any(|fault| {
+                Effects::of(&fault.kind).has(Effect::BootsNode)
+                    && overlaps(fault, cut.intended_ns, until_ns)
+            });
+            let was_recovered = self.excuses.iter().any(|excuse| {
+                excuse.change == FolderChange::Recovered
+                    && excuse.covers(node, cut.intended_ns, until_ns)
+            });
             cut.took_effect()
                 && cut.observed_ns <= Some(from_ns)
                 && cut.heal_asked_ns.is_none_or(|ns| until_ns <= ns)
-                // A boot clears the rules, and a new address escapes them.
-                && !faults().any(|boot| ["reboot", "power-cut"].contains(&&*boot.kind) && overlaps(boot, cut.intended_ns, until_ns))
-                && !self.excuses.iter().any(|one| one.change == FolderChange::Recovered && one.covers(node, cut.intended_ns, until_ns))
+                && !has_booted
+                && !was_recovered
         };
         let cuts = Vec::from_iter(
             faults()
@@ -215,7 +219,7 @@ impl<'a> Epoch<'a> {
         let next = later.iter().find(|state| state.snapshot != old.snapshot);
         // When a stall ends, the snapshot that it held back and the next can both be written between two reads.
         let was_stalled = self.input.faults.iter().any(|fault| {
-            fault.kind == "stall-io"
+            Effects::of(&fault.kind).has(Effect::HoldsWrites)
                 && fault.nodes.contains(&old.node)
                 && overlaps(fault, old.start_ns, later[0].end_ns)
         });

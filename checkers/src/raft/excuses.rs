@@ -6,6 +6,7 @@
 use harness_core::{
     fault::FaultRecord,
     history::{Operation, Outcome},
+    internal::{Effect, Effects},
     membership::{self, ChangeKind, procedure::ProcedureAttempt, shell},
     meta::record::MembershipSettings,
     operation::{ClusterChange, OperationKinds},
@@ -133,33 +134,26 @@ pub(super) fn all(input: &CheckInput<'_>, states: &[FolderState]) -> Vec<Excuse>
 
 fn of_fault(input: &CheckInput<'_>, fault: &FaultRecord, node: &str) -> Option<Excuse> {
     let (from_ns, healed_ns) = (fault.intended_ns, fault.healed_ns.unwrap_or(u64::MAX));
-    let (change, span_ns) = match fault.kind.as_str() {
-        "wipe" => (FolderChange::Wiped, (from_ns, healed_ns)),
-        "lose-writes" | "power-cut" | "reboot" => {
-            let fired_ns = fault.triggered.as_ref().map(|trigger| trigger.fired_ns);
-            let from_ns = fired_ns.or(fault.asked_ns)?.saturating_sub(SYNC_NS);
-            (
-                FolderChange::Unsynced,
-                (from_ns, fault.observed_ns.unwrap_or(healed_ns)),
-            )
-        }
-        // Its heal may wipe the node even if no damage was observed.
-        "bitflip" | "truncate" | "remove" => {
-            // A process that runs on meets the damage only at its next start.
-            let meta = input.meta.nodes.iter().find(|meta| meta.name == node)?;
-            let offset_ns = meta.clock_offset_ns.unwrap_or(0);
-            let zero_ns = input.meta.started_wall_ns.saturating_add_signed(offset_ns);
-            let exits_ns = meta
-                .exits
-                .iter()
-                .map(|exit| exit.wall_ns.saturating_sub(zero_ns));
-            let exit_ns = exits_ns.filter(|ns| *ns >= from_ns).min();
-            (
-                FolderChange::Damaged,
-                (from_ns, healed_ns.max(exit_ns.unwrap_or(u64::MAX))),
-            )
-        }
-        _ => return None,
+    let effects = Effects::of(&fault.kind);
+    let (change, span_ns) = if effects.has(Effect::DeletesData) {
+        (FolderChange::Wiped, (from_ns, healed_ns))
+    } else if effects.has_any(&[Effect::LosesUnsyncedWrites, Effect::BootsNode]) {
+        let fired_ns = fault.triggered.as_ref().map(|trigger| trigger.fired_ns);
+        let from_ns = fired_ns.or(fault.asked_ns)?.saturating_sub(SYNC_NS);
+        let until_ns = fault.observed_ns.unwrap_or(healed_ns);
+        (FolderChange::Unsynced, (from_ns, until_ns))
+    } else if effects.has(Effect::DamagesFile) {
+        // Its heal may wipe the node even if no damage was observed. A process that runs on meets the damage only at its
+        // next start.
+        let meta = input.meta.nodes.iter().find(|meta| meta.name == node)?;
+        let zero_ns = input.meta.started_on(meta);
+        let exits = meta.exits.iter();
+        let exits_ns = exits.map(|exit| exit.wall_ns.saturating_sub(zero_ns));
+        let exit_ns = exits_ns.filter(|ns| *ns >= from_ns).min();
+        let until_ns = healed_ns.max(exit_ns.unwrap_or(u64::MAX));
+        (FolderChange::Damaged, (from_ns, until_ns))
+    } else {
+        return None;
     };
     let cause = format!("fault {} ({})", fault.id, fault.label);
     Some(excuse(change, Some(node), span_ns, &cause))

@@ -4,6 +4,7 @@ use std::collections::{BTreeSet, HashMap};
 
 use harness_core::{
     fault::FaultRecord,
+    internal::{Effect, Effects},
     view::{Member, Role, View},
 };
 
@@ -21,17 +22,8 @@ const SHORT_WRITE_NS: u64 = 2_000_000_000;
 
 const STALE: &str = "an older entry stays";
 
-/// Faults on a node that leave its process and its disk at work.
-const HOLD_NO_WRITES: [&str; 2] = ["clock", "leader-transfer"];
-/// Faults whose heal starts a new process, which loads the folder.
-const HEALED_BY_START: [&str; 6] = [
-    "kill",
-    "stop",
-    "restart",
-    "lose-writes",
-    "power-cut",
-    "reboot",
-];
+/// These leave a node's process and its disk at work.
+const HOLD_NO_WRITES: [Effect; 2] = [Effect::ShiftsClock, Effect::MovesLeader];
 
 /// Whether a fault may have held back the node's writes.
 pub(super) fn is_held(epoch: &Epoch<'_>, node: &str, from_ns: u64, until_ns: u64) -> bool {
@@ -41,7 +33,7 @@ pub(super) fn is_held(epoch: &Epoch<'_>, node: &str, from_ns: u64, until_ns: u64
 
 fn may_hold(fault: &FaultRecord, node: &str, from_ns: u64, until_ns: u64) -> bool {
     fault.connections.is_none()
-        && !HOLD_NO_WRITES.contains(&&*fault.kind)
+        && !Effects::of(&fault.kind).has_only(&HOLD_NO_WRITES)
         && !fault.never_fired()
         && overlaps(fault, from_ns, until_ns)
         && fault.nodes.iter().any(|name| name == node)
@@ -51,7 +43,9 @@ fn may_hold(fault: &FaultRecord, node: &str, from_ns: u64, until_ns: u64) -> boo
 /// the folder at the next start, so it does not excuse a broken log after that start.
 fn is_held_at_end(epoch: &Epoch<'_>, last: &FolderState, flaw: &Flaw) -> bool {
     epoch.input.faults.iter().any(|fault| {
-        let was_started = HEALED_BY_START.contains(&&*fault.kind)
+        let effects = Effects::of(&fault.kind);
+        let was_started = effects.starts_new_process()
+            && !effects.has(Effect::DeletesData)
             && fault.heal_asked_ns.is_some_and(|ns| ns < last.start_ns);
         may_hold(fault, &last.node, last.start_ns, last.end_ns) && !(was_started && flaw.breaks_log)
     })

@@ -6,6 +6,7 @@ use harness_core::{
     facts::{Clue, WitnessFacts},
     fault::FaultRecord,
     history::Operation,
+    internal::{Effect, Effects},
     order::InsertAll,
     verdict::Witness,
 };
@@ -163,10 +164,11 @@ impl<'a> Violation<'a> {
     fn write_fault<'b>(&self, epoch: &Epoch<'b>) -> Option<&'b FaultRecord> {
         let node = self.state.node.as_str();
         epoch
-            .faults_on(node, &["disk-full", "io-error"])
+            .faults_on(node)
             // Nothing counts the writes that a full disk fails.
             .filter(|fault| {
-                fault.kind == "disk-full" || fault.facts_on(Some(node)).has_failed_writes
+                Effects::of(&fault.kind).has(Effect::FillsDisk)
+                    || fault.facts_on(Some(node)).has_failed_writes
             })
             .rfind(|fault| overlaps(fault, self.other.start_ns, self.state.end_ns))
     }
@@ -273,6 +275,7 @@ fn error_that_left_a_segment_open<'a>(
         })
     };
     epoch
-        .faults_on(node, &["io-error"])
+        .faults_on(node)
+        .filter(|fault| Effects::of(&fault.kind).has(Effect::FailsDiskCalls))
         .rfind(|fault| left_one_open(fault))
 }

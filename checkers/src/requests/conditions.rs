@@ -18,9 +18,9 @@ use harness_core::{
     fault::FaultRecord,
     history::Outcome,
     holdings::Request,
+    internal::{Effect, Effects},
     meta::{
         Meta,
-        observed::Observed,
         record::{Measurements, MembershipSettings, requests::RequestRules},
     },
     operation::{ClusterChange, OperationKinds},
@@ -31,33 +31,23 @@ use super::{
     request::{Action, ChangeRequest},
     voters::VoterReadings,
 };
-use crate::service::MS;
+use crate::{
+    service::MS,
+    timeline::{FOREVER, InjectedFault, Timeline, back_off_ns},
+};
 
-/// The faults that end a daemon and leave its files as they are, so that its member is simply down.
-const ENDING_FAULTS: [&str; 2] = ["kill", "stop"];
-/// The fault that ends a daemon and starts it at once.
-const RESTART: &str = "restart";
-const LEADER_TRANSFER: &str = "leader-transfer";
-/// The faults that delay or drop work and damage nothing. A fault that is in no list may do lasting harm.
-const DELAYING_FAULTS: [&str; 12] = [
-    "partition",
-    "loss",
-    "rate",
-    "slow",
-    "duplicate",
-    "reorder",
-    "corrupt",
-    "pause",
-    "freeze",
-    "cpu",
-    "slow-io",
-    "stall-io",
+/// These delay or drop work, and damage nothing.
+const DELAYING_EFFECTS: [Effect; 7] = [
+    Effect::CutsLinks,
+    Effect::DegradesLinks,
+    Effect::FreezesProcess,
+    Effect::HaltsMachine,
+    Effect::LimitsProcessor,
+    Effect::SlowsDisk,
+    Effect::HoldsWrites,
 ];
-/// TCP doubles its pause after each loss up to this, so a link can stay silent for as long as it was cut.
-const LONGEST_BACK_OFF_NS: u64 = 120_000 * MS;
 /// How long before the record of its exit a daemon may have stopped answering, as while it writes a core dump.
 const DYING_NS: u64 = 2_000 * MS;
-const FOREVER: u64 = u64::MAX;
 
 /// Why a request was not judged.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -104,6 +94,18 @@ struct Obstacle {
     cause: Option<usize>,
 }
 
+impl Obstacle {
+    /// An obstacle that no change has caused.
+    fn new(from_ns: u64, until_ns: u64, hindrance: Hindrance) -> Self {
+        Self {
+            from_ns,
+            until_ns,
+            hindrance,
+            cause: None,
+        }
+    }
+}
+
 /// A time in which a node had no daemon.
 struct DownTime<'a> {
     node: &'a str,
@@ -120,18 +122,18 @@ pub(crate) struct Conditions<'a> {
     expected_failures_ns: Vec<(u64, u64)>,
     obstacles: Vec<Obstacle>,
     down_times: Vec<DownTime<'a>>,
-    observed: Observed,
+    timeline: Timeline<'a>,
     voters: VoterReadings,
 }
 
 /// Whether the fault leaves a member down until its heal, and does nothing else.
 pub(super) fn ends_daemon(fault: &FaultRecord) -> bool {
-    ENDING_FAULTS.contains(&&*fault.kind)
+    Effects::of(&fault.kind).has_only(&[Effect::KillsProcess, Effect::StopsProcess])
 }
 
 /// Whether the heal of this fault starts a daemon on files that are as the daemon left them.
 pub(super) fn restarts_daemon(fault: &FaultRecord) -> bool {
-    fault.took_effect() && (ends_daemon(fault) || fault.kind == RESTART)
+    fault.took_effect() && Effects::of(&fault.kind).only_ends_process()
 }
 
 impl<'a> Conditions<'a> {
@@ -140,7 +142,7 @@ impl<'a> Conditions<'a> {
         rules: &RequestRules,
         changes: &'a [ChangeRequest<'a>],
     ) -> Self {
-        let (meta, observed) = (input.meta, Observed::of_run(input.meta));
+        let (meta, timeline) = (input.meta, Timeline::of(input));
         let measured = Measurements::of(meta);
         let all_nodes = || meta.nodes.iter().map(|node| &*node.name).collect();
         let mut conditions = Self {
@@ -152,16 +154,17 @@ impl<'a> Conditions<'a> {
             expected_failures_ns: measured.step_facts.expected_failures_ns,
             obstacles: Vec::new(),
             down_times: Vec::new(),
-            voters: VoterReadings::of(input, &observed),
-            observed,
+            voters: VoterReadings::of(input, &timeline.observed),
+            timeline,
         };
-        for (start_ns, _) in measured.shell_steps_ns {
+        for (start_ns, _) in conditions.timeline.shell_steps_ns.clone() {
             conditions.add(start_ns, FOREVER, Hindrance::Damage);
         }
-        for fault in input.faults {
+        for fault in conditions.timeline.faults.clone() {
             conditions.add_fault(fault);
         }
-        conditions.add_failures_of_nodes();
+        let failures = conditions.failures_of_nodes();
+        conditions.obstacles.extend(failures);
         conditions.add_interrupted_requests(input);
         for position in 0..changes.len() {
             conditions.add_change(position);
@@ -170,12 +173,8 @@ impl<'a> Conditions<'a> {
     }
 
     fn add(&mut self, from_ns: u64, until_ns: u64, hindrance: Hindrance) {
-        self.obstacles.push(Obstacle {
-            from_ns,
-            until_ns,
-            hindrance,
-            cause: None,
-        });
+        self.obstacles
+            .push(Obstacle::new(from_ns, until_ns, hindrance));
     }
 
     /// When the cluster has certainly recovered from what happened at this time.
@@ -186,56 +185,48 @@ impl<'a> Conditions<'a> {
         ends.fold(event_ns.saturating_add(self.recovery_ns), u64::min)
     }
 
-    fn add_fault(&mut self, fault: &'a FaultRecord) {
-        if fault.asked_ns.or(fault.observed_ns).is_none() {
-            return;
-        }
-        let (kind, start_ns) = (fault.kind.as_str(), fault.intended_ns);
-        let healed_ns = fault.healed_ns.unwrap_or(FOREVER);
+    fn add_fault(&mut self, fault: InjectedFault<'a>) {
+        let (record, effects) = (fault.record, fault.effects);
+        let (start_ns, healed_ns) = (fault.intended_ns, fault.healed_ns);
         // If only one of a node's processes has ended, its member is neither up nor down.
-        let is_whole_node = fault.took_effect() && fault.facts().process.is_none();
-        if ends_daemon(fault) && is_whole_node {
-            let ended_ns = fault.observed_ns.unwrap_or(FOREVER);
-            let started_ns = fault.heal_asked_ns.unwrap_or(healed_ns);
+        let is_whole_node = record.took_effect() && record.facts().process.is_none();
+        if ends_daemon(record) && is_whole_node {
+            let ended_ns = record.observed_ns.unwrap_or(FOREVER);
+            let started_ns = record.heal_asked_ns.unwrap_or(healed_ns);
             self.add(start_ns, self.recovered_ns(ended_ns), Hindrance::Fault);
             self.add(started_ns, self.recovered_ns(healed_ns), Hindrance::Fault);
-            self.down_times
-                .extend(fault.nodes.iter().map(|node| DownTime {
-                    node,
-                    from_ns: start_ns,
-                    until_ns: healed_ns,
-                }));
-        } else if ends_daemon(fault) || [RESTART, LEADER_TRANSFER].contains(&kind) {
+            self.down_times.extend(fault.nodes().map(|node| DownTime {
+                node,
+                from_ns: start_ns,
+                until_ns: healed_ns,
+            }));
+        } else if effects.only_ends_process() || effects.has_only(&[Effect::MovesLeader]) {
             self.add(start_ns, self.recovered_ns(healed_ns), Hindrance::Fault);
-        } else if DELAYING_FAULTS.contains(&kind) {
-            let back_off_ns = healed_ns.saturating_sub(start_ns).min(LONGEST_BACK_OFF_NS);
-            let after_ns = back_off_ns.saturating_add(self.recovery_ns);
-            self.add(
-                start_ns,
-                healed_ns.saturating_add(after_ns),
-                Hindrance::Fault,
-            );
+        } else if effects.has_only(&DELAYING_EFFECTS) {
+            let silent_ns = back_off_ns(healed_ns.saturating_sub(start_ns));
+            let after_ns = silent_ns.saturating_add(self.recovery_ns);
+            let until_ns = healed_ns.saturating_add(after_ns);
+            self.add(start_ns, until_ns, Hindrance::Fault);
         } else {
             self.add(start_ns, FOREVER, Hindrance::Damage);
         }
     }
 
     /// The checkers `crashes` and `completeness` report these.
-    fn add_failures_of_nodes(&mut self) {
-        for node in &self.meta.nodes {
-            for outage in &node.outages {
-                self.add(outage.from_ns, FOREVER, Hindrance::Damage);
-            }
-            for exit in node.exits.iter().filter(|exit| !exit.expected) {
-                let exit_ns = exit.wall_ns.saturating_sub(self.meta.started_on(node));
-                let mut restarts = self.observed.restarts.iter();
-                let restart =
-                    restarts.find(|(at_ns, name)| *at_ns >= exit_ns && *name == node.name);
-                let until_ns = restart.map_or(FOREVER, |(at_ns, _)| self.recovered_ns(*at_ns));
-                let from_ns = exit_ns.saturating_sub(DYING_NS);
-                self.add(from_ns, until_ns, Hindrance::Exit);
-            }
+    fn failures_of_nodes(&self) -> Vec<Obstacle> {
+        let mut obstacles = Vec::new();
+        for (_, outage) in &self.timeline.outages {
+            obstacles.push(Obstacle::new(outage.from_ns, FOREVER, Hindrance::Damage));
         }
+        for exit in &self.timeline.exits {
+            let mut restarts = self.timeline.observed.restarts.iter();
+            let restart =
+                restarts.find(|(at_ns, name)| *at_ns >= exit.at_ns && *name == exit.node.name);
+            let until_ns = restart.map_or(FOREVER, |(at_ns, _)| self.recovered_ns(*at_ns));
+            let from_ns = exit.at_ns.saturating_sub(DYING_NS);
+            obstacles.push(Obstacle::new(from_ns, until_ns, Hindrance::Exit));
+        }
+        obstacles
     }
 
     /// What such a request has left may block others. The checker `holdings` judges that.
@@ -410,22 +401,22 @@ impl<'a> Conditions<'a> {
 
     /// The nodes that were seen to lose the lead in this time.
     pub fn lost_leads(&self, from_ns: u64, until_ns: u64) -> impl Iterator<Item = &str> {
-        self.observed.leaders.windows(2).filter_map(move |pair| {
-            let [(_, leader), (lost_ns, _)] = pair else {
-                return None;
-            };
-            leader
-                .as_deref()
-                .filter(|_| (from_ns..=until_ns).contains(lost_ns))
-        })
+        self.timeline
+            .observed
+            .leaders
+            .windows(2)
+            .filter_map(move |pair| {
+                let [(_, leader), (lost_ns, _)] = pair else {
+                    return None;
+                };
+                leader
+                    .as_deref()
+                    .filter(|_| (from_ns..=until_ns).contains(lost_ns))
+            })
     }
 
     pub fn leader(&self, at_ns: u64) -> Option<&str> {
-        let mut leaders = self.observed.leaders.iter();
-        leaders
-            .rfind(|(since_ns, _)| *since_ns <= at_ns)?
-            .1
-            .as_deref()
+        self.timeline.leader(at_ns)
     }
 }
 

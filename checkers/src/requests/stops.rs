@@ -5,6 +5,7 @@
 
 use harness_core::{
     fault::FaultRecord,
+    internal::{Effect, Effects},
     meta::{
         NodeMeta,
         record::requests::{STOP, STOP_HUNG},
@@ -33,7 +34,8 @@ struct HungStop<'a> {
 
 pub(super) fn judge(run: &RunFacts<'_>, tally: &mut Tally) {
     let faults = run.input.faults.iter();
-    for fault in faults.filter(|fault| fault.kind == STOP && fault.observed_ns.is_none()) {
+    let stops = faults.filter(|fault| Effects::of(&fault.kind).has(Effect::StopsProcess));
+    for fault in stops.filter(|fault| fault.observed_ns.is_none()) {
         let nodes = run.input.meta.nodes.iter();
         let own = nodes.filter(|node| fault.nodes.contains(&node.name));
         for stop in own.filter_map(|node| hung_stop(run, fault, node)) {

@@ -5,7 +5,7 @@ use harness_core::{
     verdict::Witness,
 };
 
-use super::{CUT_OFF_LEADER, LEADER_CHANGES, LoadPhase, MS, majority::Timeline, starvation};
+use super::{CUT_OFF_LEADER, LEADER_CHANGES, LoadPhase, MS, majority::Majorities, starvation};
 use crate::{
     processor::{ProcessorWaits, WaitedTime},
     words::{self, end_ns, seconds},
@@ -25,10 +25,10 @@ pub(super) struct LostLead<'a> {
 }
 
 /// Every loss of the lead, in the order of time. An unknown leader is none: the question for it may just have failed.
-pub(super) fn lost_leads<'a>(timeline: &'a Timeline<'_>) -> Vec<LostLead<'a>> {
+pub(super) fn lost_leads<'a>(majorities: &'a Majorities<'_>) -> Vec<LostLead<'a>> {
     let mut lost = Vec::new();
     let (mut last_leader, mut unknown_since_ns) = (None, None);
-    for (at_ns, named) in &timeline.observed.leaders {
+    for (at_ns, named) in &majorities.timeline.observed.leaders {
         let Some(named) = named.as_deref() else {
             unknown_since_ns.get_or_insert(*at_ns);
             continue;
@@ -47,11 +47,11 @@ pub(super) fn lost_leads<'a>(timeline: &'a Timeline<'_>) -> Vec<LostLead<'a>> {
 
 /// The losses of the lead without a cause, in the minute that has the most of them.
 pub(super) fn worst_minute<'a>(
-    timeline: &'a Timeline<'_>,
+    majorities: &'a Majorities<'_>,
     waits: &ProcessorWaits,
 ) -> Vec<LostLead<'a>> {
-    let mut needless = lost_leads(timeline);
-    needless.retain(|lost| !has_cause(timeline, waits, *lost));
+    let mut needless = lost_leads(majorities);
+    needless.retain(|lost| !has_cause(majorities, waits, *lost));
     let minute_from = |first: usize| {
         let (start_ns, later) = (needless[first].at_ns, &needless[first..]);
         let count = later.partition_point(|lost| lost.at_ns.saturating_sub(start_ns) < MINUTE_NS);
@@ -63,10 +63,10 @@ pub(super) fn worst_minute<'a>(
 }
 
 /// Whether, shortly before, the leader was touched, lacked a healthy majority, or was starved of the processor.
-fn has_cause(timeline: &Timeline<'_>, waits: &ProcessorWaits, lost: LostLead<'_>) -> bool {
+fn has_cause(majorities: &Majorities<'_>, waits: &ProcessorWaits, lost: LostLead<'_>) -> bool {
     let from_ns = lost.unnamed_ns.saturating_sub(AFTERMATH_NS);
     let waited = waits.of_node(lost.leader, from_ns, lost.at_ns);
-    !timeline.could_lead(lost.leader, from_ns, lost.at_ns)
+    !majorities.could_lead(lost.leader, from_ns, lost.at_ns)
         || waited.is_some_and(WaitedTime::is_starved)
 }
 
@@ -91,7 +91,7 @@ pub(super) fn latest_cut_off_answer(
     waits: &ProcessorWaits,
 ) -> Option<Witness> {
     let mut answers = Vec::new();
-    for (cut_ns, healed_ns, leader) in load.timeline.cut_off_leaders() {
+    for (cut_ns, healed_ns, leader) in load.majorities.cut_off_leaders() {
         let is_answered_while_cut_off = |request: &&Operation| {
             request.outcome == Outcome::Ok
                 && request.node.as_deref() == Some(leader)
@@ -102,7 +102,7 @@ pub(super) fn latest_cut_off_answer(
             answers.push(witness_of_answer(leader, cut_ns, last));
         }
     }
-    let counted_ns = |answer: &Witness| starvation::counted_ns(&load.timeline, waits, answer);
+    let counted_ns = |answer: &Witness| starvation::counted_ns(&load.majorities, waits, answer);
     answers.into_iter().max_by_key(counted_ns)
 }
 

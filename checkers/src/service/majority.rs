@@ -11,18 +11,20 @@ use std::{collections::BTreeMap, num::NonZeroUsize};
 use harness_core::{
     fault::FaultRecord,
     history::Outcome,
+    internal::Effect,
     membership,
     meta::{
-        observed::{Observed, with_process},
+        observed::with_process,
         record::{Measurements, MembershipSettings},
     },
     operation::OperationKinds,
     verdict::CheckInput,
 };
 
+use crate::timeline::{FOREVER, InjectedFault, Timeline, back_off_ns};
+
 /// The bounds allow for this much of TCP's back-off.
 const ALLOWED_BACK_OFF_NS: u64 = 5_000_000_000;
-const LONGEST_BACK_OFF_NS: u64 = 120_000_000_000;
 
 #[derive(Clone, Copy, PartialEq)]
 enum Touched<'a> {
@@ -33,11 +35,13 @@ enum Touched<'a> {
     All,
 }
 
-pub(super) struct Timeline<'a> {
+/// What was touched, with the start and the end of that time.
+type Touch<'a> = (u64, u64, Touched<'a>);
+
+pub(super) struct Majorities<'a> {
     input: CheckInput<'a>,
-    pub observed: Observed,
-    /// Each with its start and end.
-    touches: Vec<(u64, u64, Touched<'a>)>,
+    pub timeline: Timeline<'a>,
+    touches: Vec<Touch<'a>>,
     replicas: Option<NonZeroUsize>,
 }
 
@@ -50,21 +54,25 @@ fn links(fault: &FaultRecord) -> impl Iterator<Item = Touched<'_>> {
 }
 
 /// A member that waits for a cold start stays down until the faults that hold the other members down have ended too.
-fn end_of_effect_ns(fault: &FaultRecord, all: &[FaultRecord]) -> u64 {
-    let healed_ns = |fault: &FaultRecord| fault.healed_ns.unwrap_or(u64::MAX);
-    if !fault.facts().waits_for_cold_start {
-        return healed_ns(fault);
+fn end_of_effect_ns(fault: &InjectedFault<'_>, all: &[InjectedFault<'_>]) -> u64 {
+    if !fault.record.facts().waits_for_cold_start {
+        return fault.healed_ns;
     }
-    let earlier = all
-        .iter()
-        .filter(|other| other.keeps_node_down)
-        .filter(|other| other.observed_ns.is_some_and(|ns| ns <= healed_ns(fault)));
-    earlier.map(healed_ns).fold(healed_ns(fault), u64::max)
+    all.iter()
+        .filter(|other| other.record.keeps_node_down)
+        .filter(|other| {
+            other
+                .record
+                .observed_ns
+                .is_some_and(|ns| ns <= fault.healed_ns)
+        })
+        .map(|other| other.healed_ns)
+        .fold(fault.healed_ns, u64::max)
 }
 
 /// TCP doubles its pause after each loss, so a link can stay silent after its heal for as long as it was cut.
 /// A further cut in that time adds to it. `touches` are in the order of their starts.
-fn add_back_off(touches: &mut [(u64, u64, Touched<'_>)]) {
+fn add_back_off(touches: &mut [Touch<'_>]) {
     let mut silent = BTreeMap::new();
     for (start_ns, end_ns, what) in touches {
         let Touched::Link(from, to) = *what else {
@@ -74,7 +82,7 @@ fn add_back_off(touches: &mut [(u64, u64, Touched<'_>)]) {
         if *until_ns < *start_ns {
             *since_ns = *start_ns;
         }
-        let pause_ns = end_ns.saturating_sub(*since_ns).min(LONGEST_BACK_OFF_NS);
+        let pause_ns = back_off_ns(end_ns.saturating_sub(*since_ns));
         *end_ns = end_ns.saturating_add(pause_ns.saturating_sub(ALLOWED_BACK_OFF_NS));
         *until_ns = (*end_ns).max(*until_ns);
     }
@@ -96,84 +104,87 @@ fn has_group(touched: &[Touched<'_>], node: &str, nodes: &[&str], count: usize) 
         || (count - 1..peers.len()).any(|at| has_group(touched, peers[at], &peers[..at], count - 1))
 }
 
-impl<'a> Timeline<'a> {
+fn touches_of_faults<'a>(timeline: &Timeline<'a>) -> Vec<Touch<'a>> {
+    let mut touches = Vec::new();
+    for fault in &timeline.faults {
+        let mut touched: Vec<_> = links(fault.record).collect();
+        if fault.effects.has(Effect::MovesLeader) {
+            touched.push(Touched::All);
+        } else if touched.is_empty() {
+            touched.extend(fault.nodes().map(Touched::Node));
+        }
+        let (start_ns, end_ns) = (fault.injected_ns, end_of_effect_ns(fault, &timeline.faults));
+        touches.extend(touched.into_iter().map(|what| (start_ns, end_ns, what)));
+    }
+    add_back_off(&mut touches);
+    touches
+}
+
+/// An exit touches its node until another process runs there.
+fn touches_of_failures<'a>(input: &CheckInput<'a>, timeline: &Timeline<'a>) -> Vec<Touch<'a>> {
+    let mut touches = Vec::new();
+    for own in &timeline.exits {
+        let daemon = with_process(&own.node.name, input.meta.process_of(own.exit));
+        let mut samples = timeline.observed.usage.get(&daemon).into_iter().flatten();
+        let running = samples.find(|sample| sample.at_ns > own.at_ns && sample.pid != own.exit.pid);
+        let end_ns = running.map_or(FOREVER, |sample| sample.at_ns);
+        touches.push((own.at_ns, end_ns, Touched::Node(&own.node.name)));
+    }
+    for (node, outage) in &timeline.outages {
+        let end_ns = outage.until_ns.filter(|_| !outage.restarted);
+        touches.push((
+            outage.from_ns,
+            end_ns.unwrap_or(FOREVER),
+            Touched::Node(&node.name),
+        ));
+    }
+    touches
+}
+
+/// A change touches its member until a change of that member has succeeded, and the voters have been read again.
+fn touches_of_changes<'a>(input: &CheckInput<'a>, timeline: &Timeline<'a>) -> Vec<Touch<'a>> {
+    let kinds = OperationKinds::of(input.meta);
+    let operations = input.history.operations.iter();
+    let changes: Vec<_> = operations
+        .filter(|operation| {
+            operation.outcome != Outcome::Fail
+                && kinds.changes_cluster(&operation.f)
+                && !membership::wrong::must_not_disturb(operation)
+        })
+        .collect();
+    let mut touches = Vec::new();
+    for (position, change) in changes.iter().enumerate() {
+        let member = membership::member_of(change).filter(|_| !kinds.is_procedure(&change.f));
+        let success = changes[position..]
+            .iter()
+            .find(|next| next.outcome == Outcome::Ok && membership::member_of(next) == member);
+        let next_reading = member.and(success).and_then(|success| {
+            let mut readings = timeline.observed.voters.iter();
+            readings.find(|(at_ns, _)| Some(*at_ns) > success.completed_ns)
+        });
+        touches.push((
+            change.invoked_ns,
+            next_reading.map_or(FOREVER, |(at_ns, _)| *at_ns),
+            member.map_or(Touched::All, Touched::Changing),
+        ));
+    }
+    touches
+}
+
+impl<'a> Majorities<'a> {
     pub fn of(input: &CheckInput<'a>) -> Self {
-        let (meta, observed) = (input.meta, Observed::of_run(input.meta));
-        let measured = Measurements::of(meta);
-        let steps = measured
-            .shell_steps_ns
-            .into_iter()
-            .chain(measured.interventions_ns);
-        let mut touches =
-            Vec::from_iter(steps.map(|(start_ns, end_ns)| (start_ns, end_ns, Touched::All)));
-        for fault in input.faults {
-            let Some(asked_ns) = fault.asked_ns.or(fault.observed_ns) else {
-                continue;
-            };
-            let start_ns = fault
-                .triggered
-                .as_ref()
-                .map_or(asked_ns, |trigger| trigger.due_ns.min(asked_ns));
-            let mut touched = Vec::from_iter(links(fault));
-            if fault.kind == "leader-transfer" {
-                touched.push(Touched::All);
-            } else if touched.is_empty() {
-                touched.extend(fault.nodes.iter().map(|node| Touched::Node(node)));
-            }
-            let end_ns = end_of_effect_ns(fault, input.faults);
-            touches.extend(touched.into_iter().map(|what| (start_ns, end_ns, what)));
-        }
-        add_back_off(&mut touches);
-        for node in &meta.nodes {
-            let what = Touched::Node(&node.name);
-            let zero_ns = meta
-                .started_wall_ns
-                .saturating_add_signed(node.clock_offset_ns.unwrap_or(0));
-            for exit in node.exits.iter().filter(|exit| !exit.expected) {
-                let at_ns = exit.wall_ns.saturating_sub(zero_ns);
-                let daemon = with_process(&node.name, meta.process_of(exit));
-                let mut samples = observed.usage.get(&daemon).into_iter().flatten();
-                let running = samples.find(|sample| sample.at_ns > at_ns && sample.pid != exit.pid);
-                touches.push((at_ns, running.map_or(u64::MAX, |sample| sample.at_ns), what));
-            }
-            for outage in &node.outages {
-                touches.push((
-                    outage.from_ns,
-                    outage
-                        .until_ns
-                        .filter(|_| !outage.restarted)
-                        .unwrap_or(u64::MAX),
-                    what,
-                ));
-            }
-        }
-        let (operations, kinds) = (input.history.operations.iter(), OperationKinds::of(meta));
-        let changes = Vec::from_iter(operations.filter(|one| {
-            one.outcome != Outcome::Fail
-                && kinds.changes_cluster(&one.f)
-                && !membership::wrong::must_not_disturb(one)
-        }));
-        for (at, change) in changes.iter().enumerate() {
-            let member = membership::member_of(change).filter(|_| !kinds.is_procedure(&change.f));
-            // It lasts until a change of that member has succeeded, and the voters have been read again.
-            let done = changes[at..]
-                .iter()
-                .find(|next| next.outcome == Outcome::Ok && membership::member_of(next) == member);
-            let read = member.and(done).and_then(|done| {
-                observed
-                    .voters
-                    .iter()
-                    .find(|(at_ns, _)| Some(*at_ns) > done.completed_ns)
-            });
-            touches.push((
-                change.invoked_ns,
-                read.map_or(u64::MAX, |(at_ns, _)| *at_ns),
-                member.map_or(Touched::All, Touched::Changing),
-            ));
-        }
+        let timeline = Timeline::of(input);
+        let interventions_ns = Measurements::of(input.meta).interventions_ns;
+        let steps_ns = timeline.shell_steps_ns.iter().chain(&interventions_ns);
+        let mut touches: Vec<_> = steps_ns
+            .map(|&(start_ns, end_ns)| (start_ns, end_ns, Touched::All))
+            .collect();
+        touches.extend(touches_of_faults(&timeline));
+        touches.extend(touches_of_failures(input, &timeline));
+        touches.extend(touches_of_changes(input, &timeline));
         Self {
             input: *input,
-            observed,
+            timeline,
             touches,
             replicas: None,
         }
@@ -198,7 +209,7 @@ impl<'a> Timeline<'a> {
 
     /// The voters as last read before this time, and as read next: they changed at some time between.
     fn voters(&self, at_ns: u64) -> Vec<Vec<&str>> {
-        let all = &self.observed.voters;
+        let all = &self.timeline.observed.voters;
         if all.is_empty() {
             let initial = MembershipSettings::initial_members_in(self.input.meta);
             return vec![
@@ -217,15 +228,6 @@ impl<'a> Timeline<'a> {
             .collect()
     }
 
-    pub fn leader(&self, at_ns: u64) -> Option<&str> {
-        let before = self
-            .observed
-            .leaders
-            .iter()
-            .rfind(|(since_ns, _)| *since_ns <= at_ns);
-        before?.1.as_deref()
-    }
-
     /// The untouched nodes that reach one connected and untouched majority throughout this time.
     pub fn healthy(&self, from_ns: u64, until_ns: u64) -> Vec<&str> {
         let during = self
@@ -240,6 +242,7 @@ impl<'a> Timeline<'a> {
         };
         let mut nodes = Vec::from_iter(self.nodes().filter(is_untouched));
         let roles = self
+            .timeline
             .observed
             .roles
             .iter()
@@ -291,7 +294,7 @@ impl<'a> Timeline<'a> {
             .iter()
             .filter(|fault| fault.took_effect() && links(fault).next().is_some());
         cuts.clone().filter_map(move |cut| {
-            let (start_ns, leader) = (cut.observed_ns?, self.leader(cut.asked_ns?)?);
+            let (start_ns, leader) = (cut.observed_ns?, self.timeline.leader(cut.asked_ns?)?);
             let active = cuts.clone().filter(|other| {
                 other.observed_ns <= cut.observed_ns && other.heal_asked_ns > cut.observed_ns
             });
@@ -306,13 +309,12 @@ impl<'a> Timeline<'a> {
                 side.iter().filter(|node| voters.contains(node)).count() * 2 <= voters.len()
             };
             // A boot clears the rules of a partition.
-            let boots = self.input.faults.iter().filter(|fault| {
-                ["reboot", "power-cut"].contains(&&*fault.kind)
-                    && fault.healed_ns.is_none_or(|ns| ns > start_ns)
-            });
+            let faults = self.timeline.faults.iter();
+            let boots = faults
+                .filter(|fault| fault.effects.has(Effect::BootsNode) && fault.healed_ns > start_ns);
             let until_ns = active.filter_map(|fault| fault.heal_asked_ns).min()?;
             let until_ns = boots
-                .filter_map(|boot| boot.asked_ns)
+                .filter_map(|boot| boot.record.asked_ns)
                 .fold(until_ns, u64::min);
             self.voters(start_ns)
                 .iter()
@@ -354,6 +356,9 @@ mod tests {
             partition,
             kill(40, 50, false),
         ];
+        let all = all
+            .each_ref()
+            .map(|fault| InjectedFault::of(fault).unwrap());
         let ends = all.each_ref().map(|fault| end_of_effect_ns(fault, &all));
         assert_eq!(ends, [30, 9, 30, 90, 50]);
     }

@@ -28,7 +28,7 @@ use harness_core::{
 };
 
 pub use self::bounds::ServiceBounds;
-use self::majority::Timeline;
+use self::majority::Majorities;
 use crate::{
     descriptor::{CheckerInfo, option_names, parse_options},
     processor::ProcessorWaits,
@@ -61,7 +61,7 @@ struct LoadPhase<'a> {
     kinds: OperationKinds,
     /// The reads and writes that need a leader, in the order of their starts.
     requests: Vec<&'a Operation>,
-    timeline: Timeline<'a>,
+    majorities: Majorities<'a>,
     waits: ProcessorWaits,
 }
 
@@ -84,7 +84,7 @@ impl<'a> LoadPhase<'a> {
             input: *input,
             kinds,
             requests,
-            timeline: Timeline::of(input).with_replicas(bounds.replicas),
+            majorities: Majorities::of(input).with_replicas(bounds.replicas),
             waits: ProcessorWaits::of(input),
         })
     }
@@ -149,7 +149,7 @@ fn measure_time(load: &LoadPhase<'_>, kind: &TimeKind, bound_ms: u64) -> Option<
     let exceeded = (longest_ns / MS > bound_ms).then(|| {
         // Waits may excuse the longest time while a shorter one still exceeds the bound.
         let unexcused = (kind.find_longest)(load, &load.waits).filter(|witness| {
-            starvation::counted_ns(&load.timeline, &load.waits, witness) / MS > bound_ms
+            starvation::counted_ns(&load.majorities, &load.waits, witness) / MS > bound_ms
         });
         ExceededBound {
             bound: length::write(Duration::from_millis(bound_ms)),
@@ -169,13 +169,13 @@ fn measure_time(load: &LoadPhase<'_>, kind: &TimeKind, bound_ms: u64) -> Option<
 
 /// `None` if the run did not watch who leads.
 fn measure_leader_changes(load: &LoadPhase<'_>, bound: usize) -> Option<Measurement> {
-    if load.timeline.observed.leaders.is_empty() {
+    if load.majorities.timeline.observed.leaders.is_empty() {
         return None;
     }
-    let change_count = leaders::lost_leads(&load.timeline).len();
-    let worst = leaders::worst_minute(&load.timeline, &ProcessorWaits::default());
+    let change_count = leaders::lost_leads(&load.majorities).len();
+    let worst = leaders::worst_minute(&load.majorities, &ProcessorWaits::default());
     let exceeded = (worst.len() > bound).then(|| {
-        let unexcused = leaders::worst_minute(&load.timeline, &load.waits);
+        let unexcused = leaders::worst_minute(&load.majorities, &load.waits);
         let holds_without_waits = unexcused.len() <= bound;
         let shown = if holds_without_waits {
             &worst
@@ -243,7 +243,7 @@ impl ServiceBounds {
         let starvation = self.sign_of_starvation(load, &exceeded);
         let mut witness = exceeded.witness;
         witness.story += &format!(" The bound is {}.", exceeded.bound);
-        if let Some(waited) = starvation::waited(&load.timeline, &load.waits, &witness) {
+        if let Some(waited) = starvation::waited(&load.majorities, &load.waits, &witness) {
             witness.story += &waited.sentence();
         }
         if let Some(sign) = &starvation {

@@ -36,13 +36,13 @@ pub(super) fn longest(load: &LoadPhase<'_>, waits: &ProcessorWaits) -> Option<Wi
         if before_ns - after_ns <= longest_ns {
             continue;
         }
-        for (from_ns, until_ns, nodes) in load.timeline.healthy_spans(after_ns, before_ns) {
+        for (from_ns, until_ns, nodes) in load.majorities.healthy_spans(after_ns, before_ns) {
             for outage in outages(load, from_ns, until_ns, &nodes) {
                 if outage.end_ns.saturating_sub(outage.start_ns) <= longest_ns {
                     continue;
                 }
                 let witness = outage.witness(&nodes);
-                let counted_ns = starvation::counted_ns(&load.timeline, waits, &witness);
+                let counted_ns = starvation::counted_ns(&load.majorities, waits, &witness);
                 if counted_ns > longest_ns {
                     (longest, longest_ns) = (Some(witness), counted_ns);
                 }
@@ -128,10 +128,10 @@ impl ServiceOutage<'_> {
 pub(super) fn attribute(load: &LoadPhase<'_>, witness: &mut Witness) -> WitnessFacts {
     let mut facts = WitnessFacts::default();
     let middle_ns = witness.start_ns.midpoint(witness.end_ns);
-    let healthy = load.timeline.healthy(witness.start_ns, witness.end_ns);
+    let healthy = load.majorities.healthy(witness.start_ns, witness.end_ns);
     if raft::needs_vote_of_unaware_node(&load.input, &healthy, middle_ns) {
         facts.detail = Some("no write while a voter lacks its promotion".to_owned());
-    } else if let Some(leader) = load.timeline.leader(witness.start_ns) {
+    } else if let Some(leader) = load.majorities.timeline.leader(witness.start_ns) {
         let fault = load.input.faults.iter().find(|fault| {
             let active = fault.asked_ns.unwrap_or(u64::MAX)..fault.healed_ns.unwrap_or(u64::MAX);
             active.contains(&middle_ns) && fault.nodes.iter().any(|node| node == leader)

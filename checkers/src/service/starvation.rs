@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use harness_core::verdict::{CheckInput, Witness};
 
-use super::{CUT_OFF_LEADER, MS, NO_WRITE, ServiceBounds, length_ns, majority::Timeline};
+use super::{CUT_OFF_LEADER, MS, NO_WRITE, ServiceBounds, length_ns, majority::Majorities};
 use crate::{
     processor::{ProcessorWaits, WaitedTime},
     words::seconds,
@@ -17,13 +17,13 @@ const DELAYED_STEPS: u64 = 3;
 
 /// How long the nodes that the witness is about waited for a processor, if the run measured that.
 pub(super) fn waited(
-    timeline: &Timeline<'_>,
+    majorities: &Majorities<'_>,
     waits: &ProcessorWaits,
     witness: &Witness,
 ) -> Option<WaitedTime> {
     let (from_ns, until_ns) = (witness.start_ns, witness.end_ns);
     match &*witness.kind {
-        NO_WRITE => waits.of_majority(&timeline.healthy(from_ns, until_ns), from_ns, until_ns),
+        NO_WRITE => waits.of_majority(&majorities.healthy(from_ns, until_ns), from_ns, until_ns),
         CUT_OFF_LEADER => waits.of_node(witness.nodes.first()?, from_ns, until_ns),
         _ => waits.of_request(None, from_ns, until_ns),
     }
@@ -31,11 +31,11 @@ pub(super) fn waited(
 
 /// The part of the witness's time in which its nodes had the processor.
 pub(super) fn counted_ns(
-    timeline: &Timeline<'_>,
+    majorities: &Majorities<'_>,
     waits: &ProcessorWaits,
     witness: &Witness,
 ) -> u64 {
-    waited(timeline, waits, witness).map_or(length_ns(witness), WaitedTime::counted_ns)
+    waited(majorities, waits, witness).map_or(length_ns(witness), WaitedTime::counted_ns)
 }
 
 /// The longest delay that the run itself met on most nodes during the witness. A fault on a minority cannot raise it.

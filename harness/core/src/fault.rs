@@ -14,16 +14,16 @@
 //! {"fault":1,"time_ns":12004000000,"wall_ns":1795320000004000000,"step":"observed","evidence":[{"node":"n2","text":"7 packets dropped"}]}
 //! ```
 
+pub(crate) mod effects;
+
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 use thiserror::Error;
 
+use self::effects::{Effect, Effects};
+
 /// The version of `ledger.jsonl`.
 pub const FORMAT_VERSION: u32 = 1;
-
-/// The kinds that keep a node down, for ledgers that do not record it. Kinds that were added since are not
-/// here.
-const KEPT_NODES_DOWN: [&str; 6] = ["kill", "stop", "pause", "reboot", "wipe", "lose-writes"];
 
 /// Prefix of the reason recorded, once per lane, when a lane injected nothing because its trigger never
 /// fired. It is part of the ledger's format, as that step has no field for facts: do not reword it.
@@ -32,17 +32,20 @@ pub const NEVER_FIRED: &str = "its trigger never fired";
 /// How products word the error that this kind of fault causes, in lower case. Empty if the harness counts the
 /// affected calls itself.
 pub fn error_messages(kind: &str) -> &'static [&'static str] {
-    match kind {
+    let effects = Effects::of(kind);
+    if effects.has(Effect::FillsDisk) {
         // SQLite has one text for all its I/O errors, also for a lost leadership. 778 is a failed write.
-        "disk-full" => &[
+        &[
             "enospc",
             "no space left",
             "not enough space",
             "disk is full",
             "778: disk i/o error",
-        ],
-        "fds" => &["emfile", "too many open files"],
-        _ => &[],
+        ]
+    } else if effects.has(Effect::LimitsDescriptors) {
+        &["emfile", "too many open files"]
+    } else {
+        &[]
     }
 }
 
@@ -221,7 +224,7 @@ impl FaultRecord {
 
     /// Whether it changed a file in a way that no crash or power cut can, so that a system may refuse the file.
     pub fn damaged_a_file(&self) -> bool {
-        self.observed_ns.is_some() && ["bitflip", "truncate", "remove"].contains(&&*self.kind)
+        self.observed_ns.is_some() && Effects::of(&self.kind).has(Effect::DamagesFile)
     }
 
     /// Whether the fault still needs a confirmed heal. A self-heal on one node proves nothing about the
@@ -300,7 +303,6 @@ pub fn fold(lines: &[LedgerLine]) -> Vec<FaultRecord> {
     let mut records: Vec<FaultRecord> = Vec::new();
     for line in lines {
         if let LedgerStep::Intend(intent) = &line.step {
-            let kind = intent.kind.as_str();
             records.push(FaultRecord {
                 id: line.fault,
                 kind: intent.kind.clone(),
@@ -309,7 +311,7 @@ pub fn fold(lines: &[LedgerLine]) -> Vec<FaultRecord> {
                 planned: intent.planned,
                 keeps_node_down: intent
                     .keeps_node_down
-                    .unwrap_or_else(|| KEPT_NODES_DOWN.contains(&kind)),
+                    .unwrap_or_else(|| Effects::of(&intent.kind).keeps_node_down()),
                 hatch: intent.hatch,
                 connections: intent.connections.clone(),
                 heals: intent.heals.clone(),

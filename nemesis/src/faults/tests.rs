@@ -2,7 +2,10 @@
 
 use std::net::IpAddr;
 
-use harness_core::fault::{Intent, LedgerLine, LedgerStep, fold};
+use harness_core::{
+    fault::{Intent, LedgerLine, LedgerStep, fold},
+    internal::{Effect, Effects},
+};
 
 use crate::{
     fault::{
@@ -37,6 +40,27 @@ fn scripted() -> impl Iterator<Item = &'static Fault> {
 
 fn scripts_of(fault: &Fault) -> &'static Scripted {
     fault.scripted().unwrap()
+}
+
+#[test]
+fn every_fault_has_a_row_of_effects_that_agrees_with_its_declaration() {
+    for fault in super::BUILT_IN {
+        let effects = Effects::of(fault.name);
+        assert!(!effects.has(Effect::Unknown), "add {fault} to Effects::of");
+        assert_eq!(effects.keeps_node_down(), fault.keeps_node_down, "{fault}");
+        let is_of_network = effects.has_any(&[Effect::CutsLinks, Effect::DegradesLinks]);
+        assert_eq!(is_of_network, fault.needs.traffic, "{fault}");
+        assert_eq!(
+            effects.has(Effect::DeletesData),
+            fault.changes_membership,
+            "{fault}"
+        );
+        assert_eq!(
+            effects.has(Effect::HoldsThread),
+            fault.acts_on_thread(),
+            "{fault}"
+        );
+    }
 }
 
 #[test]

@@ -14,6 +14,7 @@ use std::collections::BTreeSet;
 
 use harness_core::{
     history::Outcome,
+    internal::{Effect, Effects},
     membership::ChangeKind,
     meta::record::{Measurements, requests::FailureDomains},
     verdict::{Budget, CheckInput, CheckResult, Checker},
@@ -227,8 +228,9 @@ fn single_loss<'b>(
         }
         DisturbanceCause::Fault(id) => {
             let fault = analysis.input.faults.iter().find(|fault| fault.id == id)?;
-            match (fault.kind.as_str(), &fault.nodes[..]) {
-                ("stop", [node]) => Some(node.as_str()),
+            let is_graceful = Effects::of(&fault.kind).has(Effect::StopsProcess);
+            match &fault.nodes[..] {
+                [node] if is_graceful => Some(node.as_str()),
                 _ => None,
             }
         }

@@ -341,3 +341,47 @@ fn each_untyped_use_of_the_record_is_noticed() {
         assert_eq!(found(&format!("#[cfg(test)]\nmod tests {{\n{line}")), 0);
     }
 }
+
+/// The files that may list faults by name, each with the reason.
+const LISTS_OF_FAULTS: [(&str, &str); 6] = [
+    ("harness/core/src/fault/effects.rs", "the table itself"),
+    ("harness/report/src/plot/hatch.rs", "colours of old ledgers"),
+    ("workloads/src/judges.rs", "a released constant"),
+    ("checkers/src/faults/planted.rs", "it makes up ledgers"),
+    ("checkers/src/verify/", "it shares no code with checkers"),
+    ("nemesis/src/plan/parse.rs", "its grammar has examples"),
+];
+
+/// The first place in a file's production code at which two faults' names stand in a list or a pattern.
+fn list_of_faults(text: &str) -> Option<&str> {
+    static LIST: LazyLock<Regex> = LazyLock::new(|| {
+        let faults = harness_nemesis::faults::FAULTS.all().iter();
+        let names: Vec<_> = faults.map(|fault| fault.name).collect();
+        let name = format!("\"({})\"", names.join("|"));
+        Regex::new(&format!(r"{name}\s*[,|]\s*{name}")).unwrap()
+    });
+    let code = text.split("#[cfg(test)]\nmod tests {").next()?;
+    LIST.find(code).map(|found| found.as_str())
+}
+
+#[test]
+fn only_the_table_of_effects_lists_faults_by_name() {
+    assert!(list_of_faults(r#"["kill", "stop"].contains(&kind)"#).is_some());
+    assert!(list_of_faults(r#""reboot" | "power-cut" => true,"#).is_some());
+
+    let top = Path::new(env!("CARGO_MANIFEST_DIR")).join("../..");
+    let mut found = Vec::new();
+    for folder in ["checkers", "harness", "nemesis", "workloads"] {
+        for file in crate::systems::sources(&top.join(folder)) {
+            let path = file.strip_prefix(&top).unwrap().to_str().unwrap();
+            let text = fs::read_to_string(&file).unwrap();
+            let may_list = LISTS_OF_FAULTS.iter().any(|(own, _)| path.starts_with(own));
+            let list = list_of_faults(&text).filter(|_| !may_list);
+            found.extend(list.map(|list| format!("{path}: {list}")));
+        }
+    }
+    assert!(
+        found.is_empty(),
+        "ask for the fault's effects instead: {found:#?}"
+    );
+}

@@ -30,8 +30,8 @@ pub use self::{
     discovery::with_options,
     kinds::{
         BROKEN_DISK, FULL_DISK, KILL, PARTITION, PAUSE, STALL, STOP, WIPE, acts_on_thread,
-        damages_files, fault_of, is_power_cut, is_write_error, split_process, storage_option,
-        with_process,
+        damages_files, effects_of, fault_of, is_power_cut, is_write_error, split_process,
+        storage_option, with_process,
     },
     offers::is_writable,
     survey_settings::{SurveySettings, setting_of_label},

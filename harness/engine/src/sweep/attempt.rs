@@ -5,16 +5,15 @@ use std::{collections::BTreeSet, time::Instant};
 use harness_core::{
     fault::FaultRecord,
     history::Operation,
-    holdings, length,
+    holdings,
+    internal::{Effect, Effects},
+    length,
     operation::OperationKinds,
     sweep::{CrashPoint, OpEnd, PointResult, Remains, RepairAttempt, RepairKind, short_name},
     verdict::{Severity, Verdict},
 };
 use harness_run::{load::LoadedRun, node_files::NodeFiles};
-use harness_workloads::{
-    judges::POWER_CUTS,
-    workload::membership::{ChangeName, RETRY_FORM},
-};
+use harness_workloads::workload::membership::{ChangeName, RETRY_FORM};
 
 use super::{
     Cell, SweepContext, SweepError, SweepPlan, inspect,
@@ -210,7 +209,7 @@ fn damage(run: &LoadedRun, end: &RunEnd) -> Remains {
 /// Describes the victim of a power cut if its last process has exited by itself.
 async fn failed_start(cell: &Cell, run: &LoadedRun) -> Result<Option<String>, SweepError> {
     let faults = run.faults.iter();
-    let cuts = faults.filter(|fault| POWER_CUTS.contains(&&*fault.kind));
+    let cuts = faults.filter(|fault| Effects::of(&fault.kind).has(Effect::LosesUnsyncedWrites));
     let victims = Vec::from_iter(cuts.flat_map(|fault| &fault.nodes));
     let mut nodes = cell.nodes.iter().zip(&run.meta.nodes);
     let Some((node, meta)) = nodes.find(|(_, meta)| victims.contains(&&meta.name)) else {

@@ -14,6 +14,7 @@ use std::{
 use harness_capabilities::Sources;
 use harness_checkers::raft::{self, FolderState, RaftLine};
 use harness_core::{
+    internal::{Effect, Effects},
     sync::Lock,
     view::{Source, View},
 };
@@ -165,9 +166,9 @@ impl RaftRecorder {
     fn has_io_errors(&self, node: &Node) -> bool {
         let is_on_node =
             |fault: &ActiveFault| fault.nodes.iter().any(|name| name == node.name.as_str());
-        self.faults()
-            .iter()
-            .any(|fault| fault.kind.name == "io-error" && is_on_node(fault))
+        self.faults().iter().any(|fault| {
+            Effects::of(fault.kind.name).has(Effect::FailsDiskCalls) && is_on_node(fault)
+        })
     }
 
     /// Wakes the other tasks at each step of a fault, until the run ends.

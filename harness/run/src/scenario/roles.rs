@@ -13,9 +13,6 @@ use super::{
     script::{LEADER, NOT, ScriptStep, StepAction, substitute},
 };
 
-/// The faults under which a member answers nothing.
-const DOWNING_FAULTS: [&str; 5] = ["kill", "stop", "pause", "freeze", "power-cut"];
-
 /// The members at the start of a step.
 pub(super) struct Roles<'a> {
     cluster: &'a StepCluster,
@@ -26,7 +23,7 @@ pub(super) struct Roles<'a> {
 impl<'a> Roles<'a> {
     pub fn now(cluster: &'a StepCluster, executor: Option<&Executor>) -> Result<Self, String> {
         let mut faults = executor.map(|it| it.live().snapshot()).unwrap_or_default();
-        faults.retain(|it| it.stage == Stage::Observed && DOWNING_FAULTS.contains(&it.kind.name));
+        faults.retain(|fault| fault.stage == Stage::Observed && fault.kind.keeps_node_down);
         let is_down = |node: &Node| {
             let mut names = faults.iter().flat_map(|fault| &fault.nodes);
             names.any(|name| name == node.name.as_str())

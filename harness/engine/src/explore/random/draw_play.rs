@@ -13,7 +13,7 @@
 
 use std::collections::BTreeSet;
 
-use harness_workloads::{judges::POWER_CUTS, workload::set};
+use harness_workloads::workload::set;
 use rand::{
     Rng, RngCore,
     seq::{IndexedRandom as _, SliceRandom as _},
@@ -37,7 +37,7 @@ use super::{
 };
 use crate::explore::{
     random::request::Request,
-    vocabulary::{KILL, PARTITION, Vocabulary, is_write_error},
+    vocabulary::{KILL, PARTITION, Vocabulary, is_power_cut, is_write_error},
 };
 
 /// The length of a play: enough for several changes of leader, and short enough to replay and shrink.
@@ -301,7 +301,7 @@ impl<'a> PlayDrawing<'a> {
         let weight = |kind: &String| match kind.as_str() {
             kind if excluded.contains(&kind) => 0,
             PARTITION | KILL => PARTITION_OR_KILL_WEIGHT,
-            kind if POWER_CUTS.contains(&kind) => POWER_CUT_WEIGHT,
+            kind if is_power_cut(kind) => POWER_CUT_WEIGHT,
             kind if is_write_error(kind) => WRITE_ERROR_WEIGHT,
             _ => OTHER_FAULT_WEIGHT,
         };

@@ -1,10 +1,10 @@
 //! Kinds of faults. A kind is the text that `--nemesis` takes before the target, such as `kill/process=server`.
 
+use harness_core::internal::{Effect, Effects};
 use harness_nemesis::{
     fault::{AtFunction, Fault, options::PROCESS},
     faults,
 };
-use harness_workloads::judges::POWER_CUTS;
 
 pub const KILL: &str = "kill";
 pub const PAUSE: &str = "pause";
@@ -41,20 +41,24 @@ pub fn fault_of(kind: &str) -> Option<&'static Fault> {
     kind.split('/').next().and_then(faults::named)
 }
 
+pub fn effects_of(kind: &str) -> Effects {
+    Effects::of(kind.split('/').next().unwrap_or_default())
+}
+
 /// Whether the fault cuts the power, or simulates that.
 pub fn is_power_cut(kind: &str) -> bool {
-    fault_of(kind).is_some_and(|fault| POWER_CUTS.contains(&fault.name))
+    effects_of(kind).has(Effect::LosesUnsyncedWrites)
 }
 
 /// Whether the fault makes the product's calls to its disk fail. A product need not recover from that by itself, so a
 /// restart follows such a fault, as an operator would do it.
 pub fn is_write_error(kind: &str) -> bool {
-    fault_of(kind).is_some_and(|fault| ["io-error", FULL_DISK].contains(&fault.name))
+    effects_of(kind).causes_disk_errors()
 }
 
 /// Whether the fault changes or removes a file that the product has written.
 pub fn damages_files(kind: &str) -> bool {
-    fault_of(kind).is_some_and(|fault| fault.options.iter().any(|it| it.name == "rejoin"))
+    effects_of(kind).has(Effect::DamagesFile)
 }
 
 /// The option that prepares the data folder for this fault, if it needs one. Two such options exclude each other.
@@ -91,7 +95,7 @@ pub fn acts_at_entries(kind: &str) -> bool {
         .any(|option| option.name == PROCESS.name);
     let fits_process = can_name_process || split_process(kind).1.is_none();
     // A stall holds every write until the heal, wherever it begins. Episodes spend their points on other faults.
-    let is_stall = fault.name == STALL;
+    let is_stall = effects_of(kind).has(Effect::HoldsWrites);
     !is_refused && fits_process && !is_stall
 }
 

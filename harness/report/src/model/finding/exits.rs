@@ -2,6 +2,7 @@
 
 use harness_core::{
     fault::FaultRecord,
+    internal::Effects,
     log::{LogClock, last_error},
     meta::{NodeMeta, ProcessExit},
 };
@@ -13,16 +14,6 @@ use crate::{number, text};
 const STARTING_NS: u64 = 120 * number::NS_PER_S;
 /// Nodes whose failed start one finding shows.
 const FAILED_START_LIMIT: usize = 3;
-/// The faults whose heal starts a new process.
-const RESTARTING_FAULTS: [&str; 7] = [
-    "kill",
-    "stop",
-    "restart",
-    "wipe",
-    "lose-writes",
-    "power-cut",
-    "reboot",
-];
 
 /// A process that gave up when the heal of a fault started it, and was the last on its node.
 struct FailedStart<'a> {
@@ -92,7 +83,7 @@ impl<'a> FindingInput<'a> {
     fn restart_before(&self, node: &NodeMeta, at_ns: u64) -> Option<&'a FaultRecord> {
         let recent = at_ns.saturating_sub(STARTING_NS)..=at_ns;
         let restarts = self.input.faults.iter().filter(|fault| {
-            RESTARTING_FAULTS.contains(&&*fault.kind)
+            Effects::of(&fault.kind).starts_new_process()
                 && fault.nodes.contains(&node.name)
                 && fault.heal_asked_ns.is_some_and(|ns| recent.contains(&ns))
         });

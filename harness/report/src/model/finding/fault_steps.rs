@@ -2,7 +2,12 @@
 
 use std::cmp::Reverse;
 
-use harness_core::{fault::FaultRecord, meta::record::RecordedConfig, order::OrderBy};
+use harness_core::{
+    fault::FaultRecord,
+    internal::{Effect, Effects},
+    meta::record::RecordedConfig,
+    order::OrderBy,
+};
 
 use super::{Action, FindingInput, steps::Draft};
 use crate::{
@@ -107,6 +112,13 @@ impl FindingInput<'_> {
     }
 }
 
+/// The effects that one word describes.
+const PARTICIPLES: [(Effect, &str); 3] = [
+    (Effect::KillsProcess, "killed"),
+    (Effect::StopsProcess, "stopped"),
+    (Effect::FreezesProcess, "paused"),
+];
+
 /// A sentence such as `n4 is killed at the entry of cluster.Join, and runs again at 11.00 s.`
 fn fault_words(
     row: &FaultRow,
@@ -115,14 +127,11 @@ fn fault_words(
     process: Option<String>,
 ) -> String {
     let healed = row.healed_ns.map(number::instant);
-    let participle = match row.kind.as_str() {
-        _ if row.nodes.is_empty() => None,
-        "kill" => Some("killed"),
-        "stop" => Some("stopped"),
-        "pause" => Some("paused"),
-        _ => None,
-    };
-    let Some(participle) = participle else {
+    let effects = Effects::of(&row.kind);
+    let participle = PARTICIPLES
+        .iter()
+        .find(|(effect, _)| effects.has_only(&[*effect]));
+    let Some((_, participle)) = participle.filter(|_| !row.nodes.is_empty()) else {
         let end = healed.map_or_else(|| "never healed".to_owned(), |at| format!("until {at}"));
         return format!("Fault: {}, {end}.", row.label);
     };

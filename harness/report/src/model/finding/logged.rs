@@ -1,6 +1,7 @@
 //! What the lines around a logged error add to its step: its time, and the exception of its stack trace.
 
 use harness_core::{
+    internal::{Effect, Effects},
     log::{LogClock, message},
     text::stamp_in,
     verdict::LogText,
@@ -14,8 +15,6 @@ const WITHIN_LINES: usize = 200;
 /// How a Java class that can be thrown ends.
 const THROWABLES: [&str; 3] = ["Exception", "Error", "Throwable"];
 const CAUSED_BY: &str = "Caused by: ";
-/// The fault that makes a node's time stamps useless.
-const CLOCK_FAULT: &str = "clock";
 
 /// The line of a witness of the checker `logs`.
 #[derive(Default)]
@@ -54,8 +53,9 @@ impl FindingInput<'_> {
         let has_whole_seconds = stamp_ns.is_some_and(|ns| ns.is_multiple_of(NS_PER_S));
         let margin_ns = if has_whole_seconds { NS_PER_S - 1 } else { 0 };
         let mut faults = self.input.faults.iter();
-        let is_clock_wrong =
-            faults.any(|fault| fault.kind == CLOCK_FAULT && fault.nodes.contains(&node.name));
+        let is_clock_wrong = faults.any(|fault| {
+            Effects::of(&fault.kind).has(Effect::ShiftsClock) && fault.nodes.contains(&node.name)
+        });
         let clock = LogClock::of(self.input.meta, node);
         let at_ns = stamp_ns.map(|ns| clock.of_run(ns.saturating_add(margin_ns)));
         let next_line = onward.get(1).map(|line| message(line));

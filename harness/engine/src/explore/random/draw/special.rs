@@ -3,6 +3,7 @@
 //!
 //! Each is one change with at most one fault. If it reaches something new it is kept, and then varied like any other.
 
+use harness_core::internal::Effect;
 use rand::{Rng, seq::IndexedRandom as _};
 
 use super::{CHANCE_OF_POINT, Drawing, MAX_ATTEMPTS};
@@ -12,9 +13,7 @@ use crate::explore::{
         request::Request,
         weights::{Weights, draw_weighted},
     },
-    vocabulary::{
-        BROKEN_DISK, FULL_DISK, KILL, PARTITION, PAUSE, Theme, Vocabulary, is_write_error,
-    },
+    vocabulary::{BROKEN_DISK, FULL_DISK, Theme, Vocabulary, effects_of, is_write_error},
 };
 
 /// The ordinary episodes keep most of the turns, since they find the defects of interrupted changes.
@@ -98,11 +97,10 @@ impl<R: Rng> Drawing<'_, R> {
         let fault = self.try_any_fault(&episode)?;
         let is_idle = episode.rounds[0].change == Request::Idle;
         let has_request = fault.cue != Cue::After && !(is_idle && self.vocabulary.has_changes);
-        let silences = [PARTITION, PAUSE]
-            .iter()
-            .any(|kind| fault.kind.starts_with(kind));
-        let is_kept_kill =
-            fault.kind.starts_with(KILL) && self.rng.random_bool(CHANCE_TO_KEEP_LONG_KILL);
+        let effects = effects_of(&fault.kind);
+        let silences = effects.has_only(&[Effect::CutsLinks, Effect::FreezesProcess]);
+        let is_kept_kill = effects.has_only(&[Effect::KillsProcess])
+            && self.rng.random_bool(CHANCE_TO_KEEP_LONG_KILL);
         if !has_request || !(silences || is_kept_kill) {
             return None;
         }

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeSet;
 
+use harness_core::internal::Effect;
 use harness_workloads::workload::stream;
 use rand::{Rng, seq::IndexedRandom as _};
 
@@ -13,7 +14,7 @@ use crate::explore::{
         play::{HIGHEST_RATE, Move, Play},
         weights::Weights,
     },
-    vocabulary::{KILL, PARTITION, WIPE, acts_on_thread, damages_files, fault_of, is_power_cut},
+    vocabulary::{KILL, PARTITION, acts_on_thread, effects_of, is_power_cut},
 };
 
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -280,6 +281,11 @@ impl PlayDrawing<'_> {
 
 /// Whether the fault makes no sense in a cluster of one, or must lose its data.
 fn needs_peers(kind: &str) -> bool {
-    let is_of_network = fault_of(kind).is_some_and(|fault| fault.needs.traffic);
-    [PARTITION, WIPE, "leader-transfer"].contains(&kind) || is_of_network || damages_files(kind)
+    effects_of(kind).has_any(&[
+        Effect::CutsLinks,
+        Effect::DegradesLinks,
+        Effect::MovesLeader,
+        Effect::DeletesData,
+        Effect::DamagesFile,
+    ])
 }
