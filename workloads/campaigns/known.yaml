@@ -31,6 +31,15 @@ known:
     last-seen: *swept
     needs: *interrupted
   - { title: *pending, link: "https://github.com/lxc/incus/issues/2063", words: *half, version: incus 6.0 and later, needs: *interrupted }
+  # cluster.Join adds the joiner to raft before the transaction that ends its pending state.
+  - title: *pending
+    link: *6313
+    ids: { c1a9ea58: "lxd no-pending: member left pending in database" }
+    needs:
+      operations: [{ f: join, outcome: info }]
+      fault: any
+      log: Joining dqlite raft cluster.*local="{address}
+      any-node: true
   # Later releases of Incus revert the pending row.
   - title: A join that fails after its acceptance leaves the member pending
     link: https://github.com/lxc/incus/issues/2063
@@ -58,6 +67,10 @@ known:
       a94bff74: "lxd crashes: process exited with code 1"
     last-seen: *swept
     needs: { crash: "[Uu]pdated 0 rows instead of 1", operations: [{ f: remove, of: member }], fault: any }
+  # The new local database is committed before its patches are marked as applied, so the next start applies them.
+  - title: A daemon that dies during its first start does not start again
+    ids: { 9818c9e1: "incus crashes: process exited with code 1" }
+    needs: { crash: 'Failed applying patch \\?"snapshots_rename.*no such file', operations: [{ f: join, of: member }], fault: kill }
   - title: After a power cut a new Incus member does not start
     ids: { 9818c9e1: "incus crashes: process exited with code 1" }
     needs: &pem { crash: failed to find any PEM data, fault: [power-cut, lose-writes], within: 10m }
@@ -280,9 +293,11 @@ known:
       c1a9ea58: "lxd no-pending: member left pending in database"
       7083cb9d: "incus no-pending: member left pending in database"
       c4485cd7: "incus three-source-agreement: member left in truststore+raft after a join"
+      # The revert of that join can take the spare out of raft.
+      75172de6: "incus three-source-agreement: member left in truststore after a join"
     needs:
       operations:
-        - &leader-left { f: remove, of: member, outcome: ok, leader: true }
+        - &leader-left { f: [remove, retry-remove], of: member, outcome: ok, leader: true }
         - { error: server address already in use }
       log: *unaccounted
   - title: *again
@@ -290,8 +305,9 @@ known:
     version: *family
     needs: { operations: [{ error: server address already in use }, *leader-left] }
   - title: *again
-    ids: { 166ed133: "lxd three-source-agreement: member left pending in raft" }
-    needs: { operations: [*leader-left, { f: join, outcome: info }], log: *unaccounted }
+    words: "member left pending"
+    version: *family
+    needs: { operations: [*leader-left, { f: [join, retry-join], outcome: info }], log: *unaccounted }
   - title: *again
     ids:
       f42958d5: "lxd no-hang: hung"
@@ -306,6 +322,7 @@ known:
       e0c3c680: "lxd membership-progress: way-out-refused"
       d8851888: "incus membership-progress: way-out-refused"
     needs: &same-member { consequence: true }
+  - { title: *pending, ids: *blocked, needs: *same-member }
   # As a voter, it costs the quorum.
   - title: *again
     ids:
@@ -704,6 +721,8 @@ known:
       "87942187": "microcluster membership-progress: way-out-refused"
     needs: *afterwards
   - { title: *ghost, ids: *refused, needs: *afterwards }
+  # A leader that lacks a voter can spend about 50 s on the ghost before it promotes a member.
+  - { title: *ghost, ids: { 444b8383: "microcluster voter-target: voter-count" }, needs: *afterwards }
   - { title: *revert, ids: *refused, needs: *afterwards }
   - { title: *alone, ids: *refused, needs: *afterwards }
   - { title: *pending, ids: *refused, needs: *afterwards }

@@ -59,7 +59,9 @@ matrix:
       - { nemesis: "lose-writes:all", data-layer: true }
       - { system: dqlite@app, nemesis: [partition, kill], network-latency: 70ms, voters: 5, snapshot-threshold: 64, snapshot-trailing: 64 }
 
+  # A member whose change was cut short stays in doubt until the load ends. The sixth node lets the changes go on.
   - workload: membership
+    nodes: 6
     nemesis: [partition, "kill:subject@join+0ms..1200ms"]
     # Defaults never enter some paths of recovery, such as replacing a voter without a stand-by.
     settings: &lxd-and-incus
@@ -71,6 +73,7 @@ matrix:
 
   # A run in which no removal succeeds is unknown. The long pause leaves time for one between two kills.
   - workload: membership
+    nodes: 6
     nemesis: "kill:leader@remove"
     interval: 10s/30s
     time-limit: 100s
@@ -82,5 +85,5 @@ matrix:
     settings:
       - { nemesis: partition }
       - { nemesis: "kill:leader" }
-      - { nemesis: "kill:subject@join+0ms..1200ms" }
-      - { nemesis: "kill:leader@remove", interval: 10s/30s, time-limit: 100s }
+      - { nemesis: "kill:subject@join+0ms..1200ms", nodes: 6 }
+      - { nemesis: "kill:leader@remove", interval: 10s/30s, time-limit: 100s, nodes: 6 }

@@ -3,7 +3,7 @@
 //! `no-resurrection`: after an ok remove, a source that has dropped the member does not list it again unless
 //! a join may have taken effect. Only nodes that were members throughout count, because a joining node
 //! replays old configurations. A copy that had not yet learned of the member has not dropped it: it lags, and
-//! may list the member late.
+//! may list the member late. What a node listed before its own last join does not count, since a wipe came between.
 //!
 //! `quorum-safety`: after an accepted change, a majority of the voters is running. The voters come from the
 //! first round of raft readings that show this change, before the next one. A copy may be old, so all of that round
@@ -118,12 +118,16 @@ fn first_listing(
     remove: &Change<'_>,
     copy: &[usize],
 ) -> Option<usize> {
-    let join = analysis.changes.of(remove.member).rfind(|join| {
-        join.kind == ChangeKind::Join
-            && join.operation.outcome != Outcome::Fail
-            && join.operation.index < remove.operation.index
-    });
-    let joined_ns = join.map_or(0, |join| join.operation.invoked_ns);
+    let last_join = |member: Id| {
+        analysis.changes.of(member).rfind(|join| {
+            join.kind == ChangeKind::Join
+                && join.operation.outcome != Outcome::Fail
+                && join.operation.index < remove.operation.index
+        })
+    };
+    let joined_ns = last_join(remove.member).map_or(0, |join| join.operation.invoked_ns);
+    let node = analysis.node_of(&analysis.readings[*copy.first()?])?;
+    let node_joined_ns = last_join(node).map_or(0, |join| join.end_ns());
     let mut is_earlier = false;
     copy.iter().position(|number| {
         let reading = &analysis.readings[*number];
@@ -134,7 +138,7 @@ fn first_listing(
         if reading.members.is_some() && reading.view.source == Source::Cache {
             is_earlier = lists && (is_before || is_earlier);
         }
-        lists && !is_before && !is_earlier
+        lists && !is_before && !is_earlier && reading.view.start_ns >= node_joined_ns
     })
 }
 

@@ -156,6 +156,26 @@ fn a_death_at_our_own_breakpoint_is_unknown_and_any_other_during_a_delay_is_inva
 }
 
 #[test]
+fn a_node_that_catches_up_after_its_wipe_has_brought_no_member_back() {
+    let folder = unpacked("late-joiner.tar.gz");
+    folder.command(&format!("check ./{RUN}"), 0);
+
+    // If n3 had listed n2 since its join, its empty list would have dropped n2.
+    let folder = unpacked("late-joiner.tar.gz");
+    let path = folder.at(RUN).join("views.jsonl");
+    let text = read(&path);
+    let mut views: Vec<Value> = text.lines().map(|line| line.parse().unwrap()).collect();
+    let is_of_n3 = |view: &&mut Value| view["node"] == "n3" && view["label"] == "socket";
+    let mut of_n3 = views.iter_mut().filter(is_of_n3);
+    let first_members = of_n3.next().unwrap()["members"].clone();
+    let first_empty = of_n3.find(|view| view["members"] == json!([])).unwrap();
+    first_empty["members"] = first_members;
+    write(&path, views.iter().map(|view| format!("{view}\n")).collect::<Vec<_>>().concat());
+    let checked = stdout(&folder.command(&format!("check ./{RUN}"), 1));
+    assert!(checked.contains("no-resurrection: resurrected"), "{checked}");
+}
+
+#[test]
 fn a_read_that_differs_is_told_without_what_happened_long_before_it() {
     for text in outputs(&unpacked("read-differs.tar.gz")) {
         for words in ["11 on n1, but (none) on n3", "Not shown: 2 more steps"] {

@@ -439,6 +439,13 @@ defects:
 - run: |
     version: incus 7.0.2
     witnesses: [[crashes, exit, 20, 20, {exit_code: 1}, []]]
+    operations: [[join, {member: n4}, 7, 9, EOF]]
+    faults: [[kill, 8, 18, null]]
+    logs: [[n4, 19, "starting\nError: Failed applying patch \"snapshots_rename\": rename snapshots containers-snapshots: no such file or directory"]]
+  graver: [*other-error]
+- run: |
+    version: incus 7.0.2
+    witnesses: [[crashes, exit, 20, 20, {exit_code: 1}, []]]
     operations: [[upgrade, {member: n4}, 7, 9, null]]
     logs: [[n4, 19, "starting\nError: Failed applying patch db_json_columns: Failed to fix JSON columns: database is locked"]]
   graver: [*other-error]
