@@ -5,7 +5,8 @@ use std::{collections::BTreeMap, fs};
 use serde::Deserialize;
 use serde_json::Value;
 
-use super::frozen::{NewKeys, compare, folder, lines, only_corrections};
+use super::frozen::{NewKeys, compare, lines, only_corrections};
+use crate::support::top;
 
 #[derive(Deserialize)]
 struct ReleasedWorkflow {
@@ -18,7 +19,7 @@ struct ReleasedWorkflow {
 fn a_released_call_needs_no_further_input_and_gets_the_same_defaults() {
     let mut found = Vec::new();
     for ReleasedWorkflow { file, inputs } in lines("workflows.jsonl") {
-        let path = folder().join("../../../.github/workflows").join(&file);
+        let path = top().join(".github/workflows").join(&file);
         let text = fs::read_to_string(path).expect("a workflow");
         let workflow: Value = serde_yaml::from_str(&text).expect("YAML");
         let call = &workflow["on"]["workflow_call"];
