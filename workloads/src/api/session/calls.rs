@@ -1,4 +1,7 @@
-//! One read or write.
+//! Performs one read or write as a call in the history.
+//!
+//! Members may lag behind a write. So a read whose answers the checker would reject is retried for a while, under the same
+//! call number.
 
 use std::{collections::BTreeSet, time::Duration};
 
@@ -18,29 +21,28 @@ const FIRST_PAUSE_MS: u64 = 100;
 const LONGEST_PAUSE_MS: u64 = 1_000;
 /// How long a write may take to show if the product has accepted it, and has not said when it ends.
 const UNOBSERVED_LAG: Duration = Duration::from_secs(30);
-/// How long a time in which the members differ is watched. The time of a heartbeat changes meanwhile, and is then excused.
+/// How long a read is retried if the members differ only in timestamps. The timestamp of a heartbeat changes within this
+/// time, and the checker then excuses it.
 const SLOWEST_HEARTBEAT: Duration = Duration::from_secs(12);
 
-/// A read that has ended.
 #[derive(Clone)]
-pub(super) struct Seen {
+pub(super) struct CompletedRead {
     pub number: u64,
     pub queries: Vec<Query>,
     pub reading: Reading,
 }
 
-/// A write that has ended.
 #[derive(Clone)]
-pub(super) struct Sent {
+pub(super) struct CompletedWrite {
     pub number: u64,
     pub answer: Answer,
     pub receipt: Receipt,
-    /// It is 0 for a failed write, and for one of two at once.
+    /// The duration of the write. It is 0 if the write has not succeeded, or was one of two concurrent writes.
     pub took_ms: u64,
 }
 
-/// The read of these queries after the write with this number.
-pub(super) fn after(write: u64, queries: Vec<Query>) -> Read {
+/// Builds a read that observes the effect of the call number `write`.
+pub(super) fn read_after(write: u64, queries: Vec<Query>) -> Read {
     Read {
         queries,
         cause: Some(write),
@@ -50,20 +52,17 @@ pub(super) fn after(write: u64, queries: Vec<Query>) -> Read {
 
 impl Session<'_> {
     pub(super) async fn call(&mut self, number: u64, action: Action) -> Completion {
-        self.last_seen = None;
-        let (f, origin) = (action.f(), self.origin.clone());
-        self.performer
-            .perform(OpSpec::new(
-                f,
-                Call {
-                    number,
-                    origin,
-                    action,
-                },
-            ))
-            .await
+        self.last_read = None;
+        let f = action.f();
+        let call = Call {
+            number,
+            origin: self.origin.clone(),
+            action,
+        };
+        self.performer.perform(OpSpec::new(f, call)).await
     }
 
+    /// Waits by means of a read without queries, because a session may await nothing but its calls.
     pub(super) async fn pause(&mut self, time: Duration) {
         self.read(Read {
             pause_ms: length::ms(time),
@@ -72,12 +71,12 @@ impl Session<'_> {
         .await;
     }
 
-    /// Waits for a whole round of heartbeats. One may have just begun, so that takes the time of two.
+    /// Waits for a whole round of heartbeats. A round may have just begun, so this takes two intervals.
     pub(super) async fn wait_for_heartbeat(&mut self) {
         self.pause(self.memory.heartbeat * 2).await;
     }
 
-    pub(super) async fn send(&mut self, write: Write) -> Sent {
+    pub(super) async fn send(&mut self, write: Write) -> CompletedWrite {
         let (number, request) = (self.next_number(), write.request.clone());
         let without_receipt = |outcome, error| (Answer::of_error(outcome, error).into(), 0);
         let (answer, took_ms) = match &self.call(number, Action::Write(write)).await {
@@ -90,18 +89,19 @@ impl Session<'_> {
             Completion::Fail(error) => without_receipt(Outcome::Fail, error),
             Completion::Info(error) => without_receipt(Outcome::Info, error),
         };
-        Sent {
+        CompletedWrite {
             took_ms,
-            ..self.record_end(number, &request, answer)
+            ..self.record_completion(number, &request, answer)
         }
     }
 
-    /// The second write starts `delay_ms` after the first. `None` if the call has no answers.
+    /// Sends two concurrent writes as one call. The second starts `delay_ms` after the first. Returns `None` if the call
+    /// ends without their answers.
     pub(super) async fn send_both(
         &mut self,
         writes: [Write; 2],
         delay_ms: u64,
-    ) -> Option<[Sent; 2]> {
+    ) -> Option<[CompletedWrite; 2]> {
         let number = self.next_number();
         let action = Action::Overlap {
             writes: writes.clone().into(),
@@ -112,20 +112,25 @@ impl Session<'_> {
         };
         let [first, second] = <[WithReceipt<Answer>; 2]>::deserialize(value).ok()?;
         Some([
-            self.record_end(number, &writes[0].request, first),
-            self.record_end(number, &writes[1].request, second),
+            self.record_completion(number, &writes[0].request, first),
+            self.record_completion(number, &writes[1].request, second),
         ])
     }
 
-    fn record_end(&mut self, number: u64, request: &Request, answer: WithReceipt<Answer>) -> Sent {
+    fn record_completion(
+        &mut self,
+        number: u64,
+        request: &Request,
+        answer: WithReceipt<Answer>,
+    ) -> CompletedWrite {
         if answer.end.is_success() {
-            self.memory.proven.insert(request.label());
+            self.memory.known_good_labels.insert(request.label());
         }
         if answer.receipt.job == Some(Job::Unobserved) {
             self.memory.unobserved_routes.insert(request.route.clone());
-            self.last_unobserved = Some(number);
+            self.last_unobserved_write = Some(number);
         }
-        Sent {
+        CompletedWrite {
             number,
             answer: answer.end,
             receipt: answer.receipt,
@@ -133,59 +138,70 @@ impl Session<'_> {
         }
     }
 
-    /// The present answers to these queries. The last read serves if it had the same.
-    pub(super) async fn look(&mut self, queries: &[Query]) -> Seen {
-        let targets =
-            |queries: &[Query]| Vec::from_iter(queries.iter().map(|it| it.request.to_string()));
-        match self
-            .last_seen
-            .clone()
-            .filter(|seen| targets(&seen.queries) == targets(queries))
+    /// Returns the current answers to these queries. If the last call was a read of the same requests, it is reused.
+    pub(super) async fn read_cached(&mut self, queries: &[Query]) -> CompletedRead {
+        let requests = |queries: &[Query]| -> Vec<String> {
+            queries
+                .iter()
+                .map(|query| query.request.to_string())
+                .collect()
+        };
+        if let Some(last) = &self.last_read
+            && requests(&last.queries) == requests(queries)
         {
-            Some(seen) => seen,
-            None => {
-                self.read(Read {
-                    queries: queries.to_vec(),
-                    ..Read::default()
-                })
-                .await
-            }
+            return last.clone();
         }
+        let read = Read {
+            queries: queries.to_vec(),
+            ..Read::default()
+        };
+        self.read(read).await
     }
 
-    pub(super) async fn read(&mut self, read: Read) -> Seen {
-        self.read_until_right(read, &[]).await
+    pub(super) async fn read(&mut self, read: Read) -> CompletedRead {
+        self.read_with_retries(read, &[]).await
     }
 
+    /// Performs a read whose answers must equal those of one of the `earlier` reads. `likeness` is the reason.
     pub(super) async fn read_like(
         &mut self,
         mut read: Read,
         likeness: Likeness,
-        earlier: &[&Seen],
-    ) -> Seen {
-        read.like = Some((likeness, earlier.iter().map(|seen| seen.number).collect()));
-        self.read_until_right(read, earlier).await
+        earlier: &[&CompletedRead],
+    ) -> CompletedRead {
+        read.like = Some((
+            likeness,
+            earlier.iter().map(|completed| completed.number).collect(),
+        ));
+        self.read_with_retries(read, earlier).await
     }
 
-    /// How long a read with this breach is repeated.
-    fn patience_with(&self, breach: &Breach, read: &Read, reading: &Reading) -> Duration {
+    /// Returns how long to retry a read that violates its expectation in this way.
+    fn retry_limit_for(&self, breach: &Breach, read: &Read, reading: &Reading) -> Duration {
         let fields = reading
             .content(breach.query)
             .map(Fields::of)
             .unwrap_or_default();
         let has_time = |name: &String| fields.values(name).iter().any(|value| is_time(value));
-        if read.cause.is_some() && read.cause == self.last_unobserved {
-            self.patience.max(UNOBSERVED_LAG)
+        if read.cause.is_some() && read.cause == self.last_unobserved_write {
+            self.retry_limit.max(UNOBSERVED_LAG)
         } else if breach.anomaly == Anomaly::AnswersDiffer && breach.fields.iter().all(has_time) {
-            self.patience.max(SLOWEST_HEARTBEAT)
+            self.retry_limit.max(SLOWEST_HEARTBEAT)
         } else {
-            self.patience
+            self.retry_limit
         }
     }
 
-    async fn read_until_right(&mut self, mut read: Read, earlier: &[&Seen]) -> Seen {
+    /// Repeats the read, with growing pauses, until its answers are as expected or the retry limit has passed.
+    async fn read_with_retries(
+        &mut self,
+        mut read: Read,
+        earlier: &[&CompletedRead],
+    ) -> CompletedRead {
         let number = self.next_number();
-        let (mut reading, mut moving, mut waited_ms) = (Reading::default(), BTreeSet::new(), 0);
+        let mut reading = Reading::default();
+        let mut moving = BTreeSet::new();
+        let mut waited_ms = 0;
         while !read.queries.is_empty() || read.pause_ms > 0 {
             let next = match self.call(number, Action::Read(read.clone())).await {
                 Completion::Ok(value) => Reading::deserialize(value).unwrap_or_default(),
@@ -196,26 +212,26 @@ impl Session<'_> {
             let comparison = Comparison {
                 read: &read,
                 reading: &reading,
-                earlier: earlier.iter().map(|seen| &seen.reading).collect(),
+                earlier: earlier.iter().map(|completed| &completed.reading).collect(),
                 moving: &moving,
                 is_calm: true,
             };
             let Some(breach) = comparison.breach() else {
                 break;
             };
-            let patience = self.patience_with(&breach, &read, &reading);
-            if waited_ms >= length::ms(patience).max(FIRST_PAUSE_MS) {
+            let retry_limit = self.retry_limit_for(&breach, &read, &reading);
+            if waited_ms >= length::ms(retry_limit).max(FIRST_PAUSE_MS) {
                 break;
             }
             read.pause_ms = (waited_ms + FIRST_PAUSE_MS).min(LONGEST_PAUSE_MS);
             waited_ms += read.pause_ms;
         }
-        let seen = Seen {
+        let completed = CompletedRead {
             number,
             queries: read.queries,
             reading,
         };
-        self.last_seen = Some(seen.clone());
-        seen
+        self.last_read = Some(completed.clone());
+        completed
     }
 }

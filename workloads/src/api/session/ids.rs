@@ -1,14 +1,14 @@
-//! Finds the id of an object that was just made, and of the items of a list.
+//! Finds the id of a newly created object, and the ids of the items of a list.
 //!
-//! A wrong id would send later writes to something that is not the run's own. So an answered id counts only if it can name
-//! nothing but one object.
+//! A wrong id would send later writes to an object that the run has not created. So an id from an answer is used only if it
+//! cannot address anything but a single object.
 
 use harness_checkers::api::call::{Answer, Presence};
 use harness_checkers::internal::Receipt;
 use harness_config::options::unquoted;
 use serde_json::{Value, json};
 
-use super::{Session, calls::Sent, objects::Object, requests::Draft};
+use super::{Session, calls::CompletedWrite, objects::Object, requests::Draft};
 use crate::api::{
     model::{Role, Route},
     notes::field,
@@ -16,11 +16,12 @@ use crate::api::{
     variant::NAME,
 };
 
-/// The fields that have the id of an item, unless one is named like the parameter of its path.
+/// The fields that hold an item's id if no field is named like the path parameter.
 const ID_FIELDS: [&str; 2] = ["id", "name"];
 const NO_ID: &str = "the answer to a create had no usable id; give that route the note id";
 
-/// In a path, an empty id names the whole list, `..` names what is above the list, and `*` may name all items.
+/// Whether the id has a letter or a digit. In a path, an empty id addresses the whole list, `..` addresses what is above the
+/// list, and `*` may address all items.
 pub(super) fn is_usable_id(id: &str) -> bool {
     id.contains(char::is_alphanumeric)
 }
@@ -30,29 +31,31 @@ fn usable_id(value: &Value) -> Option<String> {
     id.filter(|id| is_usable_id(id))
 }
 
-/// In lower case and without separators, so that `petId` and `pet_id` are the same.
-fn folded(name: &str) -> String {
+/// Returns the name in lower case and without separators, so that `petId` equals `pet_id`.
+fn normalized(name: &str) -> String {
     name.replace(['_', '-'], "").to_lowercase()
 }
 
-fn takes_name(parameter: &str) -> bool {
-    folded(parameter).contains("name")
+fn is_name_parameter(parameter: &str) -> bool {
+    normalized(parameter).contains("name")
 }
 
-fn takes_id(parameter: &str) -> bool {
-    folded(parameter).ends_with("id")
+fn is_id_parameter(parameter: &str) -> bool {
+    normalized(parameter).ends_with("id")
 }
 
-/// The id in the field that is named like the parameter of the path. `id` serves for a parameter such as `petId`.
+/// Returns the id in the field that is named like the path parameter. For a parameter such as `petId`, the field `id` is the
+/// fallback.
 fn id_for_parameter(object: &Value, parameter: &str) -> Option<String> {
     let value_of = |wanted: &str| {
         let mut fields = object.as_object()?.iter();
-        usable_id(fields.find(|(name, _)| folded(name) == wanted)?.1)
+        usable_id(fields.find(|(name, _)| normalized(name) == wanted)?.1)
     };
-    value_of(&folded(parameter)).or_else(|| value_of("id").filter(|_| takes_id(parameter)))
+    value_of(&normalized(parameter))
+        .or_else(|| value_of("id").filter(|_| is_id_parameter(parameter)))
 }
 
-/// An item of a list is a link, an id, or a mapping that has one of those.
+/// Returns the id of an item of a list. The item may be a link, an id, or a mapping that contains either.
 pub(super) fn id_of_item(item: &Value, parameter: &str) -> Option<String> {
     id_for_parameter(item, parameter).or_else(|| {
         let text = item
@@ -64,7 +67,7 @@ pub(super) fn id_of_item(item: &Value, parameter: &str) -> Option<String> {
 }
 
 /// Whether one of the mapping's fields has the name or the text of this create.
-fn is_made_by(object: &Value, create: &Draft) -> bool {
+fn is_created_by(object: &Value, create: &Draft) -> bool {
     let own = [json!(create.name()), json!(create.text())];
     let mut values = object
         .as_object()
@@ -73,7 +76,7 @@ fn is_made_by(object: &Value, create: &Draft) -> bool {
     values.any(|value| own.contains(value))
 }
 
-/// The id that the response to a create states: in `Location`, in its content, or in a mapping that wraps the object.
+/// Returns the id that the response to a create states: in `Location`, in its content, or in a mapping that wraps the object.
 fn answered_id(
     create: &Draft,
     answer: &Answer,
@@ -85,14 +88,14 @@ fn answered_id(
         // The id of a job must not be taken for that of its object.
         let content = answer.content().filter(|_| receipt.job.is_none())?;
         let candidates = std::iter::once(content).chain(content.as_object()?.values());
-        let own = candidates.filter(|candidate| is_made_by(candidate, create));
+        let own = candidates.filter(|candidate| is_created_by(candidate, create));
         own.chain([content])
             .find_map(|object| id_for_parameter(object, parameter))
     })
 }
 
 impl Session<'_> {
-    /// The parameter that takes the id in the path of such an object.
+    /// Returns the name of the path parameter that takes the id of an object of this kind.
     pub(super) fn id_parameter(&self, kind: &str) -> String {
         let mut routes = self.model.routes();
         let on_object = routes.find(|route| route.owner() == kind);
@@ -100,42 +103,45 @@ impl Session<'_> {
         parameter.cloned().unwrap_or_default()
     }
 
-    /// Whether the objects of this create get the name in the request as their id. Only those can be made again under the
+    /// Whether the name in the request becomes the id of the new object. Only such an object can be created again under the
     /// same id.
-    pub(super) fn names_objects(&self, create: &Route) -> bool {
+    pub(super) fn uses_name_as_id(&self, create: &Route) -> bool {
         match &create.notes.id {
             Some(id) => id == NAME,
-            None => !self.memory.assigned_kinds.contains(&create.kind),
+            None => !self.memory.kinds_with_assigned_ids.contains(&create.kind),
         }
     }
 
-    /// A `POST` to an object may also do something else, such as move it, or change a name that is not its id.
+    /// Whether the draft changes the id of its object. A `POST` to an object may also do something else, such as move it, or
+    /// change a name that is not its id.
     pub(super) fn renames(&self, draft: &Draft) -> bool {
         draft.route.role == Role::Rename
             && draft.variant.has_name()
-            && self.may_be_found_by_name(&draft.route.kind)
+            && self.may_have_name_as_id(&draft.route.kind)
     }
 
-    fn may_be_found_by_name(&self, kind: &str) -> bool {
-        takes_name(&self.id_parameter(kind)) || !self.memory.assigned_kinds.contains(kind)
+    fn may_have_name_as_id(&self, kind: &str) -> bool {
+        is_name_parameter(&self.id_parameter(kind))
+            || !self.memory.kinds_with_assigned_ids.contains(kind)
     }
 
-    /// The object that a create is about. `None` if the product chooses its id, and has not said it.
-    pub(super) async fn object_of(
+    /// Returns the object that a create has created, or would have created. Returns `None` if the product chooses the id and
+    /// has not revealed it.
+    pub(super) async fn created_object(
         &mut self,
         create: &Draft,
         parent: &Object,
-        sent: &Sent,
+        sent: &CompletedWrite,
     ) -> Option<Object> {
         let kind = &create.route.kind;
         let id = match create.route.notes.id.as_deref() {
             Some(template) if template.contains('$') => {
-                usable_id(&self.filled(&json!(template), create, parent).await?)
+                usable_id(&self.fill_template(&json!(template), create, parent).await?)
             }
             Some(name) => {
                 (sent.answer.content()).and_then(|content| usable_id(field(content, name)))
             }
-            None => self.inferred_id(create, parent, sent).await,
+            None => self.infer_id(create, parent, sent).await,
         };
         if id.is_none()
             && !matches!(
@@ -143,23 +149,23 @@ impl Session<'_> {
                 Answer::NotSent(_) | Answer::Refusal { status: ..500, .. }
             )
         {
-            // The unknown object may have got the id of a deleted one.
-            self.memory.claims.retain(|object, (presence, _)| {
-                object.kind != *kind || *presence != Presence::Gone
+            // The create may have reused the id of a deleted object, so no object of this kind is known to be gone.
+            self.memory.expected_states.retain(|object, expected| {
+                object.kind != *kind || expected.presence != Presence::Gone
             });
         }
         if id.is_none() && sent.answer.is_success() {
-            self.explain(&create.route.name, NO_ID).await;
+            self.add_remark(&create.route.name, NO_ID).await;
         }
         Some(parent.child(kind, id?))
     }
 
-    /// Finds the id without a note, and learns whether the product assigns the ids of this kind.
-    async fn inferred_id(
+    /// Finds the id if the route has no note `id`, and records whether the product assigns the ids of this kind.
+    async fn infer_id(
         &mut self,
         create: &Draft,
         parent: &Object,
-        sent: &Sent,
+        sent: &CompletedWrite,
     ) -> Option<String> {
         let kind = &create.route.kind;
         let parameter = self.id_parameter(kind);
@@ -169,40 +175,40 @@ impl Session<'_> {
                 .parameters
                 .values()
                 .any(|value| value == NAME);
-        let name = (is_named && self.may_be_found_by_name(kind)).then(|| create.name());
+        let name = (is_named && self.may_have_name_as_id(kind)).then(|| create.name());
         let body = create.variant.body.as_ref().unwrap_or(&Value::Null);
-        let is_name_the_id =
-            takes_name(&parameter) || id_for_parameter(body, &parameter).as_deref() == Some(NAME);
+        let is_name_the_id = is_name_parameter(&parameter)
+            || id_for_parameter(body, &parameter).as_deref() == Some(NAME);
         if !sent.answer.is_success() || (name.is_some() && is_name_the_id) {
             return name;
         }
         let id = match answered_id(create, &sent.answer, &sent.receipt, &parameter) {
             Some(id) => id,
-            None if name.is_some() && !takes_id(&parameter) => create.name(),
-            None => self.searched_id(create, parent, name).await?,
+            None if name.is_some() && !is_id_parameter(&parameter) => create.name(),
+            None => self.search_for_id(create, parent, name).await?,
         };
         if id != create.name() {
-            self.memory.assigned_kinds.insert(kind.clone());
+            self.memory.kinds_with_assigned_ids.insert(kind.clone());
         }
         Some(id)
     }
 
-    /// Looks for the new object in its list, and then under the name that the create has given it.
-    async fn searched_id(
+    /// Searches the list of its kind for the new object. Failing that, tests whether the object can be read under `name`.
+    async fn search_for_id(
         &mut self,
         create: &Draft,
         parent: &Object,
         name: Option<String>,
     ) -> Option<String> {
         let kind = &create.route.kind;
-        let items = self.items_in(kind, parent).await;
-        if let Some(item) = items.iter().find(|item| is_made_by(item, create)) {
+        let items = self.list_items(kind, parent).await;
+        if let Some(item) = items.iter().find(|item| is_created_by(item, create)) {
             return id_of_item(item, &self.id_parameter(kind));
         }
-        let Some(query) = self.query_of(&parent.child(kind, name.clone()?)).await else {
+        let Some(query) = self.object_query(&parent.child(kind, name.clone()?)).await else {
             return name;
         };
-        let seen = self.look(&[query]).await;
-        name.filter(|_| seen.reading.content(0).is_some())
+        let completed = self.read_cached(&[query]).await;
+        name.filter(|_| completed.reading.content(0).is_some())
     }
 }

@@ -1,7 +1,8 @@
 //! The first part of the stage `overlaps`: two writes to one object, through two members, in each order and then at once.
 //!
-//! The object is made anew under the same name for each order, so the ends can be compared field by field. At once, they
-//! must end as one of the orders does, or as the orders do without a write that was refused.
+//! The object is created again under the same name for each order, so the final states can be compared field by field. The
+//! concurrent writes must leave the state that one of the two orders has left. A write that has not succeeded may also have
+//! had no effect.
 
 use std::sync::Arc;
 
@@ -9,130 +10,140 @@ use harness_checkers::api::call::{Likeness, Query, Write};
 
 use super::{
     Session,
-    calls::{Seen, after},
+    calls::{CompletedRead, read_after},
     objects::Object,
     requests::Draft,
 };
 use crate::api::model::{Role, Route};
 
-/// The turns of the two members. With three members, neither has the object.
-pub(super) const VIAS: [usize; 2] = [0, 2];
-/// The second write starts at evenly spaced moments of the first. A longer write has more steps, and gets more moments.
-const MOMENT_MS: u64 = 250;
-const MAX_MOMENTS: u64 = 6;
+/// The indices of the members that get the two writes. In a cluster of three, neither member has the object.
+pub(super) const OVERLAP_MEMBERS: [usize; 2] = [0, 2];
+/// The second write is tried with evenly spaced delays within the duration of the first. A longer write has more steps, so
+/// it gets one delay for each such interval.
+const DELAY_INTERVAL_MS: u64 = 250;
+const MAX_DELAYS: u64 = 6;
 
-/// Two writes, and how to get back to where they begin.
+/// The roles of the two writes to one object.
+const ROLE_PAIRS: [[Role; 2]; 6] = [
+    [Role::Create, Role::Create],
+    [Role::Change, Role::Change],
+    [Role::Change, Role::Rename],
+    [Role::Change, Role::Delete],
+    [Role::Rename, Role::Rename],
+    [Role::Rename, Role::Delete],
+];
+
+/// Two writes to one object, with what is needed to restore their initial state.
 struct Pair {
     drafts: [Draft; 2],
     object: Object,
     /// The object under the name that each rename gives it.
     renamed: Vec<Object>,
-    /// What makes the object. `None` for one that was there, and for two creates.
+    /// Creates the object before each attempt. It is `None` if the object exists already, or if both writes are creates.
     create: Option<Draft>,
+    /// The queries that show the state of the object.
     queries: Vec<Query>,
 }
 
-/// What one order of a pair has led to.
-struct Order {
-    after_first: Seen,
-    after_both: Seen,
+/// One attempt at a pair, before its writes are sent.
+struct Attempt {
+    initial_state: CompletedRead,
+    writes: [Write; 2],
+}
+
+/// The result of sending the writes of a pair one after the other.
+struct SerialOutcome {
+    after_first: CompletedRead,
+    after_both: CompletedRead,
     first_took_ms: u64,
 }
 
 impl Session<'_> {
     pub(super) async fn overlap_kind(&mut self, kind: &str) {
-        // The first object of a kind shows who chooses its ids.
-        self.lasting(kind, false).await;
-        for drafts in self.pairs_of(kind) {
+        // Creating the fixture reveals whether the product chooses the ids of this kind.
+        self.fixture(kind, false).await;
+        for drafts in self.draft_pairs(kind) {
             if drafts.iter().all(|draft| self.has_known_end(draft))
-                && let Some(pair) = self.pair(kind, drafts).await
+                && let Some(pair) = self.build_pair(kind, drafts).await
                 && self.overlap(&pair).await.is_none()
             {
-                self.reset(&pair).await;
+                self.tear_down(&pair).await;
             }
         }
-        self.overlap_neighbours(kind).await;
+        self.overlap_on_two_objects(kind).await;
     }
 
-    /// Writes that take effect at an unknown time cannot be put in an order.
+    /// Whether the route's writes have ended once they are answered. Writes that take effect at an unknown time cannot be put
+    /// in an order.
     fn has_known_end(&self, draft: &Draft) -> bool {
         !self.memory.unobserved_routes.contains(&draft.route.name)
     }
 
-    /// The first route with this role, if it is about an object as a whole.
-    pub(super) fn plain_route(&self, kind: &str, role: Role) -> Option<Arc<Route>> {
+    /// Returns the first route with this role, if it is a create or addresses the object as a whole.
+    pub(super) fn whole_object_route(&self, kind: &str, role: Role) -> Option<Arc<Route>> {
         let route = self.model.first(kind, role);
         route.filter(|route| role == Role::Create || route.is_on_object())
     }
 
-    fn pairs_of(&mut self, kind: &str) -> Vec<[Draft; 2]> {
-        use Role::{Change, Create, Delete, Rename};
+    /// Drafts the pairs of [`ROLE_PAIRS`], and pairs each change with the try that undoes it.
+    fn draft_pairs(&mut self, kind: &str) -> Vec<[Draft; 2]> {
         let mut pairs = Vec::new();
-        // An object whose id the product chooses cannot be made again under the same.
-        if self
-            .model
-            .first(kind, Create)
-            .is_some_and(|create| self.names_objects(&create))
-        {
-            for roles in [
-                [Create, Create],
-                [Change, Change],
-                [Change, Rename],
-                [Change, Delete],
-                [Rename, Rename],
-                [Rename, Delete],
-            ] {
-                let routes = roles.map(|role| self.plain_route(kind, role));
+        // An object whose id the product chooses cannot be created again under the same id.
+        let create = self.model.first(kind, Role::Create);
+        if create.is_some_and(|create| self.uses_name_as_id(&create)) {
+            for roles in ROLE_PAIRS {
+                let routes = roles.map(|role| self.whole_object_route(kind, role));
                 if let [Some(one), Some(other)] = routes {
                     pairs.push([
-                        self.plain_draft(&one, VIAS[0]),
-                        self.plain_draft(&other, VIAS[1]),
+                        self.plain_draft(&one, OVERLAP_MEMBERS[0]),
+                        self.plain_draft(&other, OVERLAP_MEMBERS[1]),
                     ]);
                 }
             }
         }
-        for route in self.model.of_kind(kind, Change) {
+        for route in self.model.of_kind(kind, Role::Change) {
             let tries = route.tries(&self.model.notes);
-            if let Some(undoing) = tries
-                .iter()
-                .find(|it| it.undoes)
-                .filter(|_| route.notes.existing || !self.is_foreign(kind))
+            if let Some(undoing) = tries.iter().find(|variant| variant.undoes)
+                && (route.notes.existing || !self.cannot_create(kind))
             {
                 pairs.push([
-                    self.draft(&route, tries[0].clone(), VIAS[0]),
-                    self.draft(&route, undoing.clone(), VIAS[1]),
+                    self.draft(&route, tries[0].clone(), OVERLAP_MEMBERS[0]),
+                    self.draft(&route, undoing.clone(), OVERLAP_MEMBERS[1]),
                 ]);
             }
         }
         pairs
     }
 
-    async fn pair(&mut self, kind: &str, mut drafts: [Draft; 2]) -> Option<Pair> {
-        let (mut object, mut create) = (self.subject(kind).await?, None);
+    /// Chooses the object of the two drafts, and the queries that show its state.
+    async fn build_pair(&mut self, kind: &str, mut drafts: [Draft; 2]) -> Option<Pair> {
+        let mut object = self.object_to_change(kind).await?;
         if drafts[0].route.role == Role::Create {
+            // The same number gives both creates the same name.
             drafts[1].number = drafts[0].number;
             object = object.renamed(drafts[0].name());
-            let queries = vec![self.query_of(&object).await?];
+            let queries = vec![self.object_query(&object).await?];
             return Some(Pair {
                 drafts,
                 object,
                 renamed: Vec::new(),
-                create,
+                create: None,
                 queries,
             });
         }
-        if let Some(route) = self
+        let create = self
             .model
             .first(kind, Role::Create)
-            .filter(|create| self.names_objects(create))
-        {
-            object = object.renamed(create.insert(self.plain_draft(&route, 0)).name());
+            .filter(|route| self.uses_name_as_id(route))
+            .map(|route| self.plain_draft(&route, 0));
+        if let Some(create) = &create {
+            object = object.renamed(create.name());
         }
-        let mut queries = self.watched(&drafts[0], &object).await;
+        let mut queries = self.effect_queries(&drafts[0], &object).await;
         let renames = drafts.iter().filter(|draft| self.renames(draft));
         let renamed: Vec<Object> = renames.map(|draft| object.renamed(draft.name())).collect();
         for object in &renamed {
-            queries.extend(self.query_of(object).await);
+            queries.extend(self.object_query(object).await);
         }
         Some(Pair {
             drafts,
@@ -143,12 +154,12 @@ impl Session<'_> {
         })
     }
 
-    /// Brings about the state in which the pair begins, and returns that with the two writes.
-    async fn begin(&mut self, pair: &Pair) -> Option<(Seen, [Write; 2])> {
+    /// Establishes and reads the initial state of the pair, and builds its two writes.
+    async fn set_up(&mut self, pair: &Pair) -> Option<Attempt> {
         let [one, other] = &pair.drafts;
-        self.drop_claims(pair);
+        self.clear_expected_states(pair);
         if let Some(create) = &pair.create {
-            self.create(create, &pair.object.parent()).await?.1?;
+            self.create(create, &pair.object.parent()).await?.object?;
         } else if self
             .prepare_each_member(one, &pair.object.parent())
             .await
@@ -156,35 +167,39 @@ impl Session<'_> {
         {
             return None;
         }
-        self.drop_claims(pair);
-        self.remember_undo(one, &pair.object).await;
-        let start = self.look(&pair.queries).await;
+        self.clear_expected_states(pair);
+        self.record_undo(one, &pair.object).await;
+        let initial_state = self.read_cached(&pair.queries).await;
         let writes = [
-            self.write(one, &pair.object, Some(&start)).await?,
-            self.write(other, &pair.object, Some(&start)).await?,
+            self.build_write(one, &pair.object, Some(&initial_state))
+                .await?,
+            self.build_write(other, &pair.object, Some(&initial_state))
+                .await?,
         ];
-        Some((start, writes))
+        Some(Attempt {
+            initial_state,
+            writes,
+        })
     }
 
-    /// The writes of a pair go past the claims, which would then be outdated.
-    fn drop_claims(&mut self, pair: &Pair) {
+    /// The writes of a pair do not update the expected states of its object. Unless removed, those states would be outdated.
+    fn clear_expected_states(&mut self, pair: &Pair) {
         for object in pair.objects() {
-            self.memory.claims.remove(&object);
+            self.memory.expected_states.remove(&object);
         }
     }
 
-    /// `None` if an object is left.
-    async fn reset(&mut self, pair: &Pair) -> Option<()> {
+    /// Undoes the writes of the pair, and deletes the object that it has created. Returns `None` if an object may be left.
+    async fn tear_down(&mut self, pair: &Pair) -> Option<()> {
         let last = &pair.drafts[1];
         if last.variant.undoes {
             self.apply_undoably(last, &mut pair.object.clone()).await;
         }
         if pair.create.is_some() || last.route.role == Role::Create {
             for object in pair.objects() {
-                let query = self.query_of(&object).await?;
-                if self.look(&[query]).await.reading.content(0).is_some()
-                    && !self.discard(object).await
-                {
+                let query = self.object_query(&object).await?;
+                let reading = self.read_cached(&[query]).await.reading;
+                if reading.content(0).is_some() && !self.clean_up(object).await {
                     return None;
                 }
             }
@@ -192,57 +207,63 @@ impl Session<'_> {
         Some(())
     }
 
-    async fn in_order(&mut self, pair: &Pair, [first, second]: [usize; 2]) -> Option<Order> {
-        let (_, writes) = self.begin(pair).await?;
-        let sent = self.send(writes[first].clone()).await;
-        let after_first = self.look(&pair.queries).await;
+    /// Sends the writes at these two indices one after the other. Returns `None` if the result cannot serve as a reference.
+    async fn run_serially(
+        &mut self,
+        pair: &Pair,
+        [first, second]: [usize; 2],
+    ) -> Option<SerialOutcome> {
+        let writes = self.set_up(pair).await?.writes;
+        let first_sent = self.send(writes[first].clone()).await;
+        let after_first = self.read_cached(&pair.queries).await;
         let second_sent = self.send(writes[second].clone()).await;
-        if [&sent, &second_sent]
+        if [&first_sent, &second_sent]
             .iter()
             .any(|sent| sent.answer.is_deferral())
             || !pair.drafts.iter().all(|draft| self.has_known_end(draft))
         {
             return None;
         }
-        let after_both = self.look(&pair.queries).await;
-        self.reset(pair).await?;
-        Some(Order {
+        let after_both = self.read_cached(&pair.queries).await;
+        self.tear_down(pair).await?;
+        Some(SerialOutcome {
             after_first,
             after_both,
-            first_took_ms: sent.took_ms,
+            first_took_ms: first_sent.took_ms,
         })
     }
 
+    /// Sends the writes in both orders, and then concurrently with several delays. Returns `None` if it stops early, in which
+    /// case the pair may still need [`Self::tear_down`].
     async fn overlap(&mut self, pair: &Pair) -> Option<()> {
         let orders = [
-            self.in_order(pair, [0, 1]).await?,
-            self.in_order(pair, [1, 0]).await?,
+            self.run_serially(pair, [0, 1]).await?,
+            self.run_serially(pair, [1, 0]).await?,
         ];
         let took_ms = orders[0].first_took_ms;
-        let moments = (took_ms / MOMENT_MS).clamp(2, MAX_MOMENTS);
-        for delay_ms in (0..moments).map(|moment| took_ms * moment / moments) {
-            let (start, writes) = self.begin(pair).await?;
+        let delay_count = (took_ms / DELAY_INTERVAL_MS).clamp(2, MAX_DELAYS);
+        for delay_ms in (0..delay_count).map(|index| took_ms * index / delay_count) {
+            let Attempt {
+                initial_state,
+                writes,
+            } = self.set_up(pair).await?;
             let sent = self.send_both(writes, delay_ms).await?;
             let number = sent[0].number;
             let [first_failed, second_failed] = sent.map(|sent| !sent.answer.is_success());
-            let mut ends = vec![&orders[0].after_both, &orders[1].after_both];
-            ends.extend(second_failed.then_some(&orders[0].after_first));
-            ends.extend(first_failed.then_some(&orders[1].after_first));
-            ends.extend((first_failed && second_failed).then_some(&start));
-            self.read_like(
-                after(number, pair.queries.clone()),
-                Likeness::Overlapped,
-                &ends,
-            )
-            .await;
-            self.reset(pair).await?;
+            let mut allowed = vec![&orders[0].after_both, &orders[1].after_both];
+            allowed.extend(second_failed.then_some(&orders[0].after_first));
+            allowed.extend(first_failed.then_some(&orders[1].after_first));
+            allowed.extend((first_failed && second_failed).then_some(&initial_state));
+            let read = read_after(number, pair.queries.clone());
+            self.read_like(read, Likeness::Overlapped, &allowed).await;
+            self.tear_down(pair).await?;
         }
         Some(())
     }
 }
 
 impl Pair {
-    /// The object under each name that it may have.
+    /// Returns the object under each name that it may have.
     fn objects(&self) -> Vec<Object> {
         self.renamed.iter().chain([&self.object]).cloned().collect()
     }
