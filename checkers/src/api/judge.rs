@@ -26,13 +26,13 @@ impl<'a> Judge<'a> {
     fn is_calm(&self, first: &EndedCall<'_>, last: &EndedCall<'_>) -> bool {
         let (from_ns, until_ns) = (first.operation.invoked_ns, end_ns(last.operation));
         self.conditions
-            .hindrances(from_ns, until_ns, None)
+            .skip_reasons(from_ns, until_ns, None)
             .next()
             .is_none()
             && self.conditions.down_members(from_ns).is_empty()
             && self
                 .conditions
-                .lost_leads(from_ns, until_ns)
+                .deposed_leaders(from_ns, until_ns)
                 .next()
                 .is_none()
     }

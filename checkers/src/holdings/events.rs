@@ -1,4 +1,4 @@
-//! Lists what in a run concerns the holdings: requests, readings, changes of the members, faults and `shell` steps.
+//! Lists the events of a run that concern the holdings: requests, audits, membership changes, faults and `shell` steps.
 
 use harness_core::{
     history::{Operation, Outcome},
@@ -16,8 +16,8 @@ use crate::{
     words::end_ns,
 };
 
-/// These touch only the daemon or the network, so that a container runs on.
-const SPARING_EFFECTS: [Effect; 5] = [
+/// Faults with these effects touch only the daemon or the network, so containers keep running.
+const EFFECTS_THAT_SPARE_CONTAINERS: [Effect; 5] = [
     Effect::KillsProcess,
     Effect::FreezesProcess,
     Effect::CutsLinks,
@@ -28,38 +28,38 @@ const SPARING_EFFECTS: [Effect; 5] = [
 pub(super) struct HoldingsEvent<'a> {
     pub start_ns: u64,
     pub end_ns: u64,
-    pub what: Happening<'a>,
+    pub kind: EventKind<'a>,
 }
 
-pub(super) enum Happening<'a> {
+pub(super) enum EventKind<'a> {
     Request(Request, &'a Operation),
-    /// A plain removal of this member.
+    /// A removal of this member without force, which first moves its objects away.
     Removal(String, &'a Operation),
     /// This member has joined.
     Join(String),
-    /// A scenario's command, which may have made any request.
-    Shell,
+    /// A scenario's shell command, which may have made any request.
+    ShellStep,
     /// This member's disk may be gone.
-    Loss(String),
+    DiskLoss(String),
     /// The containers of this member may have ended.
     Disturbance(String),
     /// The instances in one member's API.
     Listing(Audit, &'a Operation),
     Audit(Audit, &'a Operation),
-    /// What the use of each object through each member has shown.
+    /// The results of using each object through each member.
     Use(Audit, &'a Operation),
 }
 
-/// In the order of their ends.
+/// Returns the events of the run, ordered by the time at which they ended.
 pub(super) fn events<'a>(input: &CheckInput<'a>) -> Vec<HoldingsEvent<'a>> {
     let kinds = OperationKinds::of(input.meta);
     let mut events = Vec::new();
     for operation in &input.history.operations {
-        let happenings = of_operation(operation, &kinds, input).into_iter();
-        events.extend(happenings.map(|what| HoldingsEvent {
+        let event_kinds = of_operation(operation, &kinds, input);
+        events.extend(event_kinds.into_iter().map(|kind| HoldingsEvent {
             start_ns: operation.invoked_ns,
             end_ns: end_ns(operation),
-            what,
+            kind,
         }));
     }
     let timeline = Timeline::of(input);
@@ -68,7 +68,7 @@ pub(super) fn events<'a>(input: &CheckInput<'a>) -> Vec<HoldingsEvent<'a>> {
         events.push(HoldingsEvent {
             start_ns,
             end_ns,
-            what: Happening::Shell,
+            kind: EventKind::ShellStep,
         });
     }
     events.order_by_key(|event| event.end_ns);
@@ -79,28 +79,34 @@ fn of_operation<'a>(
     operation: &'a Operation,
     kinds: &OperationKinds,
     input: &CheckInput<'_>,
-) -> Vec<Happening<'a>> {
+) -> Vec<EventKind<'a>> {
     let is_ok = operation.outcome == Outcome::Ok;
     if [AUDIT, LIST, USE].contains(&&*operation.f) {
-        let audit = Audit::deserialize(&*operation.output)
+        let Some(audit) = Audit::deserialize(&*operation.output)
             .ok()
-            .filter(|_| is_ok);
-        return Vec::from_iter(audit.map(|audit| match &*operation.f {
-            AUDIT => Happening::Audit(audit, operation),
-            USE => Happening::Use(audit, operation),
-            _ => Happening::Listing(audit, operation),
-        }));
+            .filter(|_| is_ok)
+        else {
+            return Vec::new();
+        };
+        return vec![match &*operation.f {
+            AUDIT => EventKind::Audit(audit, operation),
+            USE => EventKind::Use(audit, operation),
+            _ => EventKind::Listing(audit, operation),
+        }];
     }
     if let Some(request) = Request::of(operation, kinds) {
         let result = ProcedureResult::deserialize(&*operation.output).unwrap_or_default();
-        let mut all = vec![Happening::Request(request, operation)];
-        all.extend(result.listing.map(|it| Happening::Listing(it, operation)));
+        let mut all = vec![EventKind::Request(request, operation)];
+        if let Some(listing) = result.listing {
+            all.push(EventKind::Listing(listing, operation));
+        }
         return all;
     }
     match membership::change(&operation.f) {
-        Some((ChangeKind::Remove, _)) => return Vec::from_iter(of_removal(operation)),
+        Some((ChangeKind::Remove, _)) => return of_removal(operation).into_iter().collect(),
         Some((ChangeKind::Join, _)) if is_ok => {
-            return Vec::from_iter(member_of(operation).map(|it| Happening::Join(it.to_owned())));
+            let join = member_of(operation).map(|member| EventKind::Join(member.to_owned()));
+            return join.into_iter().collect();
         }
         _ => {}
     }
@@ -109,41 +115,43 @@ fn of_operation<'a>(
     };
     // Any other procedure may restart any daemon.
     let nodes = input.meta.nodes.iter();
-    let mut all = Vec::from_iter(nodes.map(|node| Happening::Disturbance(node.name.clone())));
-    all.extend(attempt.removed().iter().cloned().map(Happening::Loss));
+    let mut all: Vec<_> = nodes
+        .map(|node| EventKind::Disturbance(node.name.clone()))
+        .collect();
+    all.extend(attempt.removed().iter().cloned().map(EventKind::DiskLoss));
     if attempt.may_change(ClusterChange::Wipe) {
-        all.extend(attempt.value.nodes().cloned().map(Happening::Loss));
+        all.extend(attempt.value.nodes().cloned().map(EventKind::DiskLoss));
     }
     all
 }
 
-fn of_removal(removal: &Operation) -> Option<Happening<'_>> {
+fn of_removal(removal: &Operation) -> Option<EventKind<'_>> {
     let member = member_of(removal)?.to_owned();
     let is_refused = removal.outcome == Outcome::Fail;
     if removal.input["force"] == true {
-        return (!is_refused).then_some(Happening::Loss(member));
+        return (!is_refused).then_some(EventKind::DiskLoss(member));
     }
     let kind = removal.error.as_ref().map_or("", |error| &error.kind);
     let was_never_sent = matches!(
         NoAnswer::from_word(kind),
         Some(NoAnswer::NotAllowed | NoAnswer::NoMember)
     );
-    (!(is_refused && was_never_sent)).then_some(Happening::Removal(member, removal))
+    (!(is_refused && was_never_sent)).then_some(EventKind::Removal(member, removal))
 }
 
 fn of_fault<'a>(fault: &InjectedFault<'_>) -> Vec<HoldingsEvent<'a>> {
-    if fault.effects.has_only(&SPARING_EFFECTS) {
+    if fault.effects.has_only(&EFFECTS_THAT_SPARE_CONTAINERS) {
         return Vec::new();
     }
     let is_loss = fault.effects.has(Effect::DeletesData) || fault.record.damaged_a_file();
-    let happening = if is_loss {
-        Happening::Loss
+    let event_kind = if is_loss {
+        EventKind::DiskLoss
     } else {
-        Happening::Disturbance
+        EventKind::Disturbance
     };
     let start_ns = fault.intended_ns;
     let mut events = Vec::new();
-    // Objects can come to the node until the heal.
+    // Requests can put objects on the node until the heal, so the event is repeated at the heal.
     for end_ns in [Some(start_ns), fault.record.healed_ns]
         .into_iter()
         .flatten()
@@ -151,7 +159,7 @@ fn of_fault<'a>(fault: &InjectedFault<'_>) -> Vec<HoldingsEvent<'a>> {
         events.extend(fault.nodes().map(|node| HoldingsEvent {
             start_ns,
             end_ns,
-            what: happening(node.to_owned()),
+            kind: event_kind(node.to_owned()),
         }));
     }
     events

@@ -1,11 +1,13 @@
-//! What the requests so far say about each object.
+//! The model of the checker: the states that each object may have, given the events so far.
 //!
 //! 1. An acknowledged request sets what it changes. A refused one changes nothing.
 //! 2. A request of unknown outcome allows both the old and the new state, for the rest of the run.
-//! 3. What may have been on a member that was wiped or forced out may be gone. An image may be gone only with all its copies.
+//! 3. An object may be gone if it may have been on a member that was wiped or forced out. An image may be gone only if
+//!    all its copies may be.
 //!
 //! Clients send one request at a time for each object, and none during an evacuation. So the order in which the
-//! requests ended is the order of their effects. Only a scenario's procedures overlap: see [`Expectations::apply_overlapping`].
+//! requests ended is the order of their effects. Only a scenario's procedures overlap: see
+//! [`Expectations::apply_overlapping`].
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -16,7 +18,28 @@ use harness_core::{
     },
 };
 
-pub(super) type ObjectId = (ObjectKind, String);
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) struct ObjectId {
+    pub kind: ObjectKind,
+    /// The object's first name, which identifies it also after a rename.
+    pub name: String,
+}
+
+impl ObjectId {
+    pub fn new(kind: ObjectKind, name: &str) -> Self {
+        Self {
+            kind,
+            name: name.to_owned(),
+        }
+    }
+}
+
+/// A request of unknown outcome.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct InterruptedRequest<'a> {
+    pub operation: &'a Operation,
+    pub action: Action,
+}
 
 /// The object that a request makes or changes.
 pub(super) fn changed_object(request: &Request) -> ObjectId {
@@ -24,7 +47,7 @@ pub(super) fn changed_object(request: &Request) -> ObjectId {
         Action::Copy => identity(request.given_name()),
         _ => &request.object,
     };
-    (request.kind, object.to_owned())
+    ObjectId::new(request.kind, object)
 }
 
 /// The member to which a restore brings an instance back.
@@ -36,7 +59,7 @@ enum Origin {
     Unknown,
 }
 
-/// The contents that are allowed. `None` allows any, and none at all.
+/// The contents that are allowed. `None` allows any contents, and also missing contents.
 pub(super) type AllowedContents = Option<BTreeSet<String>>;
 
 fn only(contents: Option<&String>) -> AllowedContents {
@@ -59,18 +82,20 @@ pub(super) struct ExpectedObject<'a> {
     /// The snapshots that it may have.
     pub snapshots: BTreeMap<String, ExpectedSnapshot>,
     pub contents: AllowedContents,
-    /// The cluster group in which it began, until a user moves it. Its entry cannot be trusted for this: Incus forgets
-    /// the group of an instance that it puts outside.
+    /// The cluster group in which the instance began, until a user moves it. The API cannot be trusted for this, because
+    /// Incus forgets the group of an instance that it puts outside that group.
     pub group: Option<String>,
+    /// Whether the object may be gone with the disk of a member.
     pub may_be_lost: bool,
-    /// The members that were lost while they may have had it.
+    /// The members that may have lost their disk while they may have held the object.
     pub lost_with: BTreeSet<String>,
-    /// When a `shell` step began that may have changed it, if no audit has seen it unchanged since.
+    /// The start of a `shell` step that may have changed the object. An audit that finds it unchanged clears this.
     pub shell_step_ns: Option<u64>,
     /// The last request that was acknowledged.
     pub acknowledged: Option<&'a Operation>,
-    /// The first request of unknown outcome, with its action.
-    pub interrupted: Option<(&'a Operation, Action)>,
+    /// The first request of unknown outcome.
+    pub interrupted: Option<InterruptedRequest<'a>>,
+    /// The stages that the report draws for an instance.
     pub life: Vec<LifeStage>,
     origin: Origin,
     /// The members that certainly have a copy of an image.
@@ -82,19 +107,21 @@ impl<'a> ExpectedObject<'a> {
         self.members.as_ref().is_none_or(|all| all.contains(member))
     }
 
-    /// The member on which it certainly is.
+    /// The member that holds the object, if only one member is possible.
     pub fn member(&self) -> Option<&String> {
         self.members.as_ref().filter(|all| all.len() == 1)?.first()
     }
 
-    /// `None` means any member.
-    pub fn put_on(&mut self, member: Option<&String>) {
+    /// Expects the object on exactly this member. `None` allows any member.
+    pub fn expect_on(&mut self, member: Option<&String>) {
         self.members = member.map(|member| BTreeSet::from([member.clone()]));
     }
 
-    fn may_also_be_on(&mut self, member: Option<&String>) {
+    fn also_allow_on(&mut self, member: Option<&String>) {
         match (&mut self.members, member) {
-            (Some(all), Some(member)) => drop(all.insert(member.clone())),
+            (Some(members), Some(member)) => {
+                members.insert(member.clone());
+            }
             _ => self.members = None,
         }
     }
@@ -123,7 +150,10 @@ impl<'a> ExpectedObject<'a> {
 
     /// The name of each snapshot that it must have, with its contents.
     pub fn required_snapshots(&self) -> impl Iterator<Item = (&String, &AllowedContents)> {
-        let required = self.snapshots.iter().filter(|(_, it)| it.must_exist);
+        let required = self
+            .snapshots
+            .iter()
+            .filter(|(_, snapshot)| snapshot.must_exist);
         required.map(|(name, snapshot)| (name, &snapshot.contents))
     }
 
@@ -135,8 +165,10 @@ impl<'a> ExpectedObject<'a> {
         self.snapshots.insert(name, snapshot);
     }
 
-    /// A write does not go through the product, so it shows nothing else about the object. It may also come too late for
-    /// an interrupted move that goes on in the product, which cannot be so for a repair: the audit before it has waited.
+    /// Applies a write of the contents. A write bypasses the product, so it shows nothing else about the object.
+    ///
+    /// After an interrupted request the old contents stay allowed: a move may still run in the product, and may have
+    /// copied the files before the write. A repair is exempt, because the audit before it has waited for such moves.
     fn write(&mut self, request: &Request, outcome: Outcome) {
         let Some(allowed) = self.contents.as_mut().filter(|_| outcome != Outcome::Fail) else {
             return;
@@ -148,39 +180,53 @@ impl<'a> ExpectedObject<'a> {
     }
 
     /// Allows any member, now and after a restore.
-    fn forget_place(&mut self) {
-        (self.members, self.origin) = (None, Origin::Unknown);
+    fn allow_any_member(&mut self) {
+        self.members = None;
+        self.origin = Origin::Unknown;
     }
 
-    fn acknowledge(&mut self, request: &Request) {
+    /// Keeps the first request of unknown outcome.
+    fn record_interruption(&mut self, operation: &'a Operation, action: Action) {
+        self.interrupted
+            .get_or_insert(InterruptedRequest { operation, action });
+    }
+
+    fn apply_acknowledged(&mut self, request: &Request) {
         let name = request.given_name().to_owned();
-        (self.exists, self.may_be_lost) = (Some(request.action != Action::Delete), false);
+        self.exists = Some(request.action != Action::Delete);
+        self.may_be_lost = false;
         match request.action {
             Action::Start | Action::Stop => self.is_running = Some(request.action == Action::Start),
             Action::Rename => self.names = BTreeSet::from([name]),
             Action::Snapshot => self.add_snapshot(name, true),
-            Action::DeleteSnapshot => drop(self.snapshots.remove(&name)),
+            Action::DeleteSnapshot => {
+                self.snapshots.remove(&name);
+            }
             Action::Move => {
-                self.put_on(request.member.as_ref());
+                self.expect_on(request.member.as_ref());
                 self.group = None;
             }
             _ => {}
         }
     }
 
-    fn allow(&mut self, request: &Request) {
+    /// Allows the state after the request in addition to the state before it.
+    fn apply_interrupted(&mut self, request: &Request) {
         let name = request.given_name().to_owned();
         match request.action {
             Action::Start | Action::Stop => self.is_running = None,
-            Action::Rename => drop(self.names.insert(name)),
+            Action::Rename => {
+                self.names.insert(name);
+            }
             Action::Snapshot | Action::DeleteSnapshot => self.add_snapshot(name, false),
             Action::Move => {
-                self.may_also_be_on(request.member.as_ref());
+                self.also_allow_on(request.member.as_ref());
                 self.group = None;
             }
             // The user wanted it gone, so it may be listed without its contents.
             Action::Delete => {
-                (self.exists, self.contents) = (None, None);
+                self.exists = None;
+                self.contents = None;
                 for snapshot in self.snapshots.values_mut() {
                     snapshot.must_exist = false;
                 }
@@ -196,9 +242,9 @@ pub(super) struct Expectations<'a> {
     /// The members that are certainly evacuated, with the request.
     pub evacuated: BTreeMap<String, &'a Operation>,
     /// The members whose last evacuation or restore was acknowledged, but overlapped another procedure.
-    pub contested: BTreeSet<String>,
+    pub overlapped: BTreeSet<String>,
     /// For each member, its first evacuation or restore of unknown outcome.
-    pub interrupted: BTreeMap<String, (&'a Operation, Action)>,
+    pub interrupted: BTreeMap<String, InterruptedRequest<'a>>,
 }
 
 impl<'a> Expectations<'a> {
@@ -221,9 +267,9 @@ impl<'a> Expectations<'a> {
                 group: object.group.clone(),
                 ..ExpectedObject::default()
             };
-            expected.put_on(object.member.as_ref());
+            expected.expect_on(object.member.as_ref());
             expected.record_stage(0, None);
-            ((object.kind, object.name.clone()), expected)
+            (ObjectId::new(object.kind, &object.name), expected)
         };
         Self {
             objects: first.objects.iter().map(expected).collect(),
@@ -240,7 +286,7 @@ impl<'a> Expectations<'a> {
         }
         let Some(object) = self
             .objects
-            .get_mut(&(request.kind, request.object.clone()))
+            .get_mut(&ObjectId::new(request.kind, &request.object))
         else {
             return;
         };
@@ -248,14 +294,12 @@ impl<'a> Expectations<'a> {
             outcome if request.action == Action::Write => return object.write(request, outcome),
             Outcome::Fail => return,
             Outcome::Ok => {
-                object.acknowledge(request);
+                object.apply_acknowledged(request);
                 object.acknowledged = Some(operation);
             }
             Outcome::Info => {
-                object.allow(request);
-                object
-                    .interrupted
-                    .get_or_insert((operation, request.action));
+                object.apply_interrupted(request);
+                object.record_interruption(operation, request.action);
             }
         }
         // The product may or may not keep the origin of an instance that its user has moved.
@@ -265,40 +309,45 @@ impl<'a> Expectations<'a> {
     }
 
     /// Applies an acknowledged procedure that overlapped another. The product may have done them in any order, and
-    /// instance by instance. So it is open where instances are, but not that they exist with their contents.
+    /// instance by instance. So the instances may be on any member, but they must still exist with their contents.
     pub fn apply_overlapping(&mut self, request: &Request, operation: &'a Operation) {
         if request.kind == ObjectKind::Member {
             let member = &request.object;
             self.evacuated.remove(member);
-            self.contested.insert(member.clone());
+            self.overlapped.insert(member.clone());
             for instance in self.of_kind(ObjectKind::Instance) {
                 if instance.may_be_on(member) || instance.origin != Origin::NeverEvacuated {
-                    instance.forget_place();
+                    instance.allow_any_member();
                     instance.acknowledged = Some(operation);
                 }
             }
             return;
         }
         let id = changed_object(request);
-        let was_deleted = self.objects.get(&id).map(|it| it.exists) == Some(Some(false));
+        let was_deleted = self
+            .objects
+            .get(&id)
+            .is_some_and(|object| object.exists == Some(false));
         if was_deleted && !matches!(request.action, Action::Create | Action::Copy) {
             return;
         }
         self.apply(request, operation);
         if let Some(object) = self.objects.get_mut(&id).filter(|_| request.has_target()) {
-            object.forget_place();
+            object.allow_any_member();
         }
     }
 
     fn add_object(&mut self, request: &Request, operation: &'a Operation) {
-        let source = self.objects.get(&(request.kind, request.object.clone()));
+        let source = self
+            .objects
+            .get(&ObjectId::new(request.kind, &request.object));
         let contents = match request.action {
             Action::Copy => source.and_then(|source| source.contents.clone()),
             _ => only(Some(&holdings::first_contents(&request.object))),
         };
         let has_contents = !matches!(request.kind, ObjectKind::Image | ObjectKind::Network);
         let name = request.given_name();
-        let id = (request.kind, identity(name).to_owned());
+        let id = ObjectId::new(request.kind, identity(name));
         let object = self.objects.entry(id).or_insert_with(|| ExpectedObject {
             exists: Some(false),
             members: Some(BTreeSet::new()),
@@ -318,15 +367,14 @@ impl<'a> Expectations<'a> {
                     life: std::mem::take(&mut object.life),
                     ..ExpectedObject::default()
                 };
-                object.put_on(request.member.as_ref());
+                object.expect_on(request.member.as_ref());
             }
             Outcome::Info => {
-                (object.exists, object.contents) = (None, None);
+                object.exists = None;
+                object.contents = None;
                 object.names.insert(name.to_owned());
-                object.may_also_be_on(request.member.as_ref());
-                object
-                    .interrupted
-                    .get_or_insert((operation, request.action));
+                object.also_allow_on(request.member.as_ref());
+                object.record_interruption(operation, request.action);
             }
         }
     }
@@ -334,32 +382,33 @@ impl<'a> Expectations<'a> {
     fn apply_to_member(&mut self, request: &Request, operation: &'a Operation) {
         let member = &request.object;
         if operation.outcome != Outcome::Fail {
-            self.contested.remove(member);
+            self.overlapped.remove(member);
         }
         match (operation.outcome, request.action) {
             (Outcome::Fail, _) => {}
             (Outcome::Info, action) => self.interrupt(member, action, operation),
             (Outcome::Ok, Action::Evacuate) => self.evacuate(member, operation),
             (Outcome::Ok, _) => {
-                // The client evacuates a member that is to be restored, if nothing has done so before.
+                // Before a restore, the client evacuates the member unless it is evacuated already.
                 self.evacuate(member, operation);
                 self.restore(member, operation);
             }
         }
     }
 
+    /// The objects of this kind that may exist.
     fn of_kind(&mut self, kind: ObjectKind) -> impl Iterator<Item = &mut ExpectedObject<'a>> {
         let all = self.objects.iter_mut();
-        all.filter(move |((own, _), object)| *own == kind && object.exists != Some(false))
+        all.filter(move |(id, object)| id.kind == kind && object.exists != Some(false))
             .map(|(_, object)| object)
     }
 
     fn evacuate(&mut self, member: &str, operation: &'a Operation) {
-        if self
+        let was_evacuated = self
             .evacuated
             .insert(member.to_owned(), operation)
-            .is_some()
-        {
+            .is_some();
+        if was_evacuated {
             return;
         }
         for instance in self.of_kind(ObjectKind::Instance) {
@@ -381,36 +430,38 @@ impl<'a> Expectations<'a> {
         for instance in self.of_kind(ObjectKind::Instance) {
             match &instance.origin {
                 Origin::Member(origin) if origin == member => {
-                    instance.put_on(Some(member));
+                    instance.expect_on(Some(member));
                     instance.origin = Origin::NeverEvacuated;
                     instance.acknowledged = Some(operation);
                 }
-                Origin::Unknown => instance.may_also_be_on(Some(member)),
+                Origin::Unknown => instance.also_allow_on(Some(member)),
                 _ => {}
             }
         }
     }
 
+    /// Applies an evacuation or a restore of unknown outcome, which may have moved or stopped some of the instances.
     fn interrupt(&mut self, member: &str, action: Action, operation: &'a Operation) {
         self.evacuated.remove(member);
         let first = self.interrupted.entry(member.to_owned());
-        first.or_insert((operation, action));
+        first.or_insert(InterruptedRequest { operation, action });
         for instance in self.of_kind(ObjectKind::Instance) {
             let may_return = action == Action::Restore && instance.origin != Origin::NeverEvacuated;
             if instance.may_be_on(member) || may_return {
-                instance.forget_place();
+                instance.allow_any_member();
                 instance.is_running = None;
-                instance.interrupted.get_or_insert((operation, action));
+                instance.record_interruption(operation, action);
             }
         }
     }
 
-    /// A plain removal evacuates the member, and moves its volumes away. One that failed may have done a part of that.
-    pub fn empty(&mut self, member: &String, operation: &'a Operation) {
+    /// A plain removal evacuates the member, and moves its volumes away. A failed removal may have done a part of that.
+    pub fn apply_removal(&mut self, member: &String, operation: &'a Operation) {
         let is_ok = operation.outcome == Outcome::Ok;
-        match is_ok {
-            true => self.evacuate(member, operation),
-            false => self.interrupt(member, Action::Evacuate, operation),
+        if is_ok {
+            self.evacuate(member, operation);
+        } else {
+            self.interrupt(member, Action::Evacuate, operation);
         }
         self.evacuated.remove(member);
         // The product first copies its images to other members, and the history does not say to which.
@@ -423,16 +474,16 @@ impl<'a> Expectations<'a> {
             }
             volume.members = None;
             if !is_ok {
-                volume.interrupted.get_or_insert((operation, Action::Move));
+                volume.record_interruption(operation, Action::Move);
             }
         }
     }
 
-    /// The member's disk may be gone.
-    pub fn lose(&mut self, member: &str) {
+    /// Allows the loss of the objects that may have been only on this member's disk.
+    pub fn apply_disk_loss(&mut self, member: &str) {
         self.evacuated.remove(member);
         for kind in [ObjectKind::Instance, ObjectKind::Volume] {
-            for object in self.of_kind(kind).filter(|it| it.may_be_on(member)) {
+            for object in self.of_kind(kind).filter(|object| object.may_be_on(member)) {
                 object.may_be_lost = true;
                 object.lost_with.insert(member.to_owned());
             }
@@ -445,21 +496,21 @@ impl<'a> Expectations<'a> {
     }
 
     /// A member that has joined has no rows from before its loss, so it must have each image that the database puts on it.
-    pub fn admit(&mut self, member: &str) {
+    pub fn apply_join(&mut self, member: &str) {
         for image in self.of_kind(ObjectKind::Image) {
             image.lost_with.remove(member);
         }
     }
 
     /// A command that began at this time may have made requests about any object.
-    pub fn allow_shell_step(&mut self, start_ns: u64) {
+    pub fn apply_shell_step(&mut self, start_ns: u64) {
         for object in self.objects.values_mut() {
             object.shell_step_ns.get_or_insert(start_ns);
         }
     }
 
     /// The member's containers may have ended in a way after which the product does not start them again.
-    pub fn disturb(&mut self, member: &str) {
+    pub fn apply_disturbance(&mut self, member: &str) {
         for instance in self.of_kind(ObjectKind::Instance) {
             if instance.may_be_on(member) && instance.is_running == Some(true) {
                 instance.is_running = None;

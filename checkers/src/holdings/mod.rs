@@ -6,29 +6,32 @@
 //! | --- | --- |
 //! | an acknowledged request | All sources show its effect, and nothing of the old state. |
 //! | a refused request | Nothing has changed. |
-//! | a request of unknown outcome | What existed is still reachable, once, with its contents. The request or its way out succeeds in the healed cluster. Rows and folders that block nothing are a warning. |
+//! | a request of unknown outcome | What existed is still reachable, once, with its contents. In the healed cluster, a repeat of the request succeeds, or the opposite request does (a restore for an evacuation). Rows and folders that block nothing are a warning. |
 //! | an evacuation | Nothing runs on the member, instances keep to their groups, and a restore brings them back. |
 //! | a forced removal | Only what may have been on that member is gone. |
 //! | the heal | Each member can use each object. |
 //!
-//! Each damage of each object has its own witness, so that a known defect hides no other.
+//! A request of unknown outcome is called *interrupted*. A *repair* is a request that the harness sends after the heal,
+//! as a user would: it repeats an interrupted request, or restores an evacuated member.
+//!
+//! Each anomaly of each object has its own witness, so that a known defect does not hide another defect.
 //!
 //! | module | job |
 //! | --- | --- |
 //! | `events` | lists what in the history and the ledger concerns the holdings |
 //! | `expected` | derives from those events which states each object may have |
-//! | `damage` | compares one object with one reading |
-//! | `receivers` | says which members an evacuation could have used |
-//! | `review` | goes through the events, and collects the findings |
-//! | `story` | words a finding |
+//! | `comparison` | compares the expected state of one object with one audit |
+//! | `receivers` | decides to which members an evacuation could have moved instances |
+//! | `review` | replays the events, and collects the findings |
+//! | `finding` | describes a finding as a witness |
 
-mod damage;
+mod comparison;
 mod events;
 mod expected;
+mod finding;
 mod planted;
 mod receivers;
 mod review;
-mod story;
 #[cfg(test)]
 mod tests;
 
@@ -75,7 +78,7 @@ impl Checker for HoldingsChecker {
             if let Err(limit) = budget.spend(0) {
                 return CheckResult::unknown(NAME, format!("{limit} while following the requests"));
             }
-            review.follow(event);
+            review.replay(event);
         }
         let mut result = review.result();
         if let Some(why) = first.cannot_run {

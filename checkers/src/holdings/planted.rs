@@ -22,7 +22,7 @@ use crate::selftest::family::{Bug, ExpectedKinds, Family, Judge, SimulatedRun};
 const MEMBERS: [&str; 3] = ["n1", "n2", "n3"];
 const GROUP: &str = "group-1";
 const REQUESTS: u64 = 12;
-/// It is on the first member, and only the bugs touch it.
+/// The instance that the bugs damage. It is on the first member, and random requests never touch it.
 const VICTIM: &str = "kept-n1";
 
 const BUGS: [(&str, ExpectedKinds); 16] = [
@@ -49,21 +49,23 @@ pub(super) fn family() -> Family {
         name: NAME,
         judge_all: None,
         judges: vec![Judge::new(NAME)],
-        bugs: Vec::from_iter(BUGS.map(|(name, kinds)| Bug::new(name).found_by(NAME, kinds))),
+        bugs: BUGS
+            .map(|(name, kinds)| Bug::new(name).found_by(NAME, kinds))
+            .into(),
         make: Box::new(|seed, bug| {
             let mut cluster = SimulatedCluster::new(seed);
             for number in 0..REQUESTS {
                 cluster.random_request(number);
             }
             let bug = bug.map_or("", |bug| BUGS[bug].0);
-            cluster.misbehave(bug)?;
+            cluster.plant(bug)?;
             let mut audit = cluster.audit();
             falsify(&mut audit, bug)?;
             cluster.record(AUDIT, Outcome::Ok, [Value::Null, json!(audit)]);
             if bug == "leftover-blocks-move" {
                 let mut again = victim(Action::Move).on(Some("n2"));
                 again.is_repair = true;
-                cluster.ask(&again, Outcome::Info);
+                cluster.record_request(&again, Outcome::Info);
             }
             Some(cluster.run)
         }),
@@ -84,12 +86,12 @@ fn new_instance(name: &str, member: &str) -> Sighting {
 struct SimulatedCluster {
     run: SimulatedRun,
     rng: ChaCha8Rng,
-    /// The victim is the first.
+    /// The first instance is [`VICTIM`].
     instances: Vec<Sighting>,
     /// Folders, rows and bridges that belong to no object.
     leftovers: Vec<Sighting>,
-    /// The instances that get no further request, because one was of unknown outcome.
-    in_doubt: Vec<String>,
+    /// The instances that get no further request, because a request about them had an unknown outcome.
+    interrupted: Vec<String>,
     evacuated: Option<&'static str>,
 }
 
@@ -101,13 +103,15 @@ impl SimulatedCluster {
         let mut run = SimulatedRun::with_phase("load", 0);
         let mut first = FirstHoldings::default();
         first.objects.push(kept.clone());
-        Measurements::update(&mut run.meta, |it| it.first_holdings = Some(first));
+        Measurements::update(&mut run.meta, |measured| {
+            measured.first_holdings = Some(first)
+        });
         Self {
             run,
             rng: Seed(seed).stream("selftest holdings").draw(0),
             instances: vec![kept],
             leftovers: Vec::new(),
-            in_doubt: Vec::new(),
+            interrupted: Vec::new(),
             evacuated: None,
         }
     }
@@ -117,10 +121,12 @@ impl SimulatedCluster {
         self.run.push(at_ns, MEMBERS[0], f, outcome, values);
     }
 
-    /// Records a request, without any effect.
-    fn ask(&mut self, request: &Request, outcome: Outcome) {
+    /// Adds a request to the history. The simulated instances do not change.
+    fn record_request(&mut self, request: &Request, outcome: Outcome) {
         let kind = OperationKind::new(&request.f(), Effect::Manage);
-        RunSettings::update(&mut self.run.meta, |it| it.operation_kinds.push(kind));
+        RunSettings::update(&mut self.run.meta, |settings| {
+            settings.operation_kinds.push(kind)
+        });
         self.record(&request.f(), outcome, [json!(request), json!(request)]);
         let error = match outcome {
             Outcome::Ok => return,
@@ -132,7 +138,7 @@ impl SimulatedCluster {
         }
     }
 
-    /// A request that ends in any way that is right. One of unknown outcome may leave a folder behind.
+    /// Simulates a request as a correct product handles it. A request of unknown outcome may leave a folder behind.
     fn random_request(&mut self, number: u64) {
         let outcomes = [Outcome::Ok, Outcome::Ok, Outcome::Fail, Outcome::Info];
         let outcome = outcomes[self.rng.random_range(0..outcomes.len())];
@@ -141,12 +147,12 @@ impl SimulatedCluster {
         let member = MEMBERS[self.rng.random_range(0..MEMBERS.len())];
         let others = (1..self.instances.len()).filter(|at| {
             let object = holdings::identity(&self.instances[*at].name);
-            !self.in_doubt.iter().any(|it| it == object)
+            !self.interrupted.iter().any(|name| name == object)
         });
-        let others = Vec::from_iter(others);
+        let others: Vec<_> = others.collect();
         let chosen = others.choose(&mut self.rng).copied();
         let request = match chosen.filter(|_| self.rng.random_ratio(2, 3)) {
-            Some(at) => self.change(at, (number, member), takes_effect),
+            Some(at) => self.random_change(at, number, member, takes_effect),
             None => {
                 let name = format!("i{number}");
                 self.instances
@@ -155,15 +161,21 @@ impl SimulatedCluster {
             }
         };
         if outcome == Outcome::Info {
-            self.in_doubt.push(request.object.clone());
+            self.interrupted.push(request.object.clone());
             if !takes_effect && request.action == Action::Create {
                 self.leftovers.push(new_instance(&request.object, member));
             }
         }
-        self.ask(&request, outcome);
+        self.record_request(&request, outcome);
     }
 
-    fn change(&mut self, at: usize, (number, member): (u64, &str), takes_effect: bool) -> Request {
+    fn random_change(
+        &mut self,
+        at: usize,
+        number: u64,
+        member: &str,
+        takes_effect: bool,
+    ) -> Request {
         let mut changed = self.instances[at].clone();
         let object = holdings::identity(&changed.name).to_owned();
         let request = |action| Request::new(action, ObjectKind::Instance, &*object);
@@ -192,7 +204,7 @@ impl SimulatedCluster {
     }
 
     fn evacuate_first_member(&mut self, target: &str) {
-        self.ask(
+        self.record_request(
             &Request::new(Action::Evacuate, ObjectKind::Member, "n1"),
             Outcome::Ok,
         );
@@ -204,35 +216,51 @@ impl SimulatedCluster {
         }
     }
 
-    /// Makes the requests of a bug, and its effect on the instances.
-    fn misbehave(&mut self, bug: &str) -> Option<()> {
+    /// Records the requests of a bug, and applies its effect. Without a bug, a member is evacuated or forced out
+    /// correctly.
+    fn plant(&mut self, bug: &str) -> Option<()> {
+        // Each bug belongs to at most one of these groups, and the other groups ignore it.
+        self.plant_instance_bug(bug)?;
+        self.plant_leftover_bug(bug);
+        self.plant_member_bug(bug)
+    }
+
+    fn plant_instance_bug(&mut self, bug: &str) -> Option<()> {
         let renamed = holdings::later_name(VICTIM, 1);
-        let (rename, to_n2) = (
-            victim(Action::Rename).naming(&*renamed),
-            victim(Action::Move).on(Some("n2")),
-        );
+        let rename = victim(Action::Rename).naming(&*renamed);
+        let to_n2 = victim(Action::Move).on(Some("n2"));
         match bug {
-            "instance-vanishes" => drop(self.instances.remove(0)),
+            "instance-vanishes" => {
+                self.instances.remove(0);
+            }
             "refused-create-takes-effect" => {
                 let create = Request::new(Action::Create, ObjectKind::Instance, "late");
-                self.ask(&create.on(Some("n2")), Outcome::Fail);
+                self.record_request(&create.on(Some("n2")), Outcome::Fail);
                 self.instances.push(new_instance("late", "n2"));
             }
             "rename-keeps-both-names" => {
-                self.ask(&rename, Outcome::Info);
+                self.record_request(&rename, Outcome::Info);
                 self.instances.push(new_instance(&renamed, "n1"));
             }
-            "rename-does-nothing" => self.ask(&rename, Outcome::Ok),
-            "interrupted-rename-strands-folder" => self.ask(&rename, Outcome::Info),
+            "rename-does-nothing" => self.record_request(&rename, Outcome::Ok),
+            "interrupted-rename-strands-folder" => self.record_request(&rename, Outcome::Info),
             "move-loses-file" => {
-                self.ask(&to_n2, Outcome::Ok);
+                self.record_request(&to_n2, Outcome::Ok);
                 let moved = self.instances.first_mut()?;
-                (moved.member, moved.contents) = (to_n2.member, None);
+                moved.member = to_n2.member;
+                moved.contents = None;
             }
             "interrupted-move-loses-snapshot" => {
-                self.ask(&to_n2, Outcome::Info);
+                self.record_request(&to_n2, Outcome::Info);
                 self.instances.first_mut()?.snapshots.clear();
             }
+            _ => {}
+        }
+        Some(())
+    }
+
+    fn plant_member_bug(&mut self, bug: &str) -> Option<()> {
+        match bug {
             "evacuation-skips-instance" => {
                 self.evacuate_first_member("n2");
                 self.instances.first_mut()?.member = Some("n1".to_owned());
@@ -243,29 +271,11 @@ impl SimulatedCluster {
             }
             "restore-brings-nothing-back" => {
                 self.evacuate_first_member("n2");
-                self.ask(
+                self.record_request(
                     &Request::new(Action::Restore, ObjectKind::Member, "n1"),
                     Outcome::Ok,
                 );
                 self.evacuated = None;
-            }
-            "delete-keeps-folder" => {
-                self.ask(&victim(Action::Delete), Outcome::Ok);
-                self.leftovers.push(self.instances.remove(0));
-            }
-            "delete-keeps-bridge" => {
-                for action in [Action::Create, Action::Delete] {
-                    self.ask(
-                        &Request::new(action, ObjectKind::Network, "lan"),
-                        Outcome::Ok,
-                    );
-                }
-                self.leftovers
-                    .push(Sighting::new(ObjectKind::Network, "lan", Some("n2")));
-            }
-            "leftover-blocks-move" => {
-                self.ask(&to_n2, Outcome::Info);
-                self.leftovers.push(new_instance(VICTIM, "n2"));
             }
             "forced-removal-takes-too-much" => {
                 self.force_out("n3");
@@ -278,11 +288,35 @@ impl SimulatedCluster {
         Some(())
     }
 
+    fn plant_leftover_bug(&mut self, bug: &str) {
+        match bug {
+            "delete-keeps-folder" => {
+                self.record_request(&victim(Action::Delete), Outcome::Ok);
+                self.leftovers.push(self.instances.remove(0));
+            }
+            "delete-keeps-bridge" => {
+                for action in [Action::Create, Action::Delete] {
+                    self.record_request(
+                        &Request::new(action, ObjectKind::Network, "lan"),
+                        Outcome::Ok,
+                    );
+                }
+                self.leftovers
+                    .push(Sighting::new(ObjectKind::Network, "lan", Some("n2")));
+            }
+            "leftover-blocks-move" => {
+                self.record_request(&victim(Action::Move).on(Some("n2")), Outcome::Info);
+                self.leftovers.push(new_instance(VICTIM, "n2"));
+            }
+            _ => {}
+        }
+    }
+
     fn force_out(&mut self, member: &str) {
         let value = json!({ "member": member, "force": true });
         self.record(REMOVE, Outcome::Ok, [value.clone(), value]);
         self.instances
-            .retain(|it| it.member.as_deref() != Some(member));
+            .retain(|instance| instance.member.as_deref() != Some(member));
     }
 
     fn audit(&self) -> Audit {
@@ -295,16 +329,21 @@ impl SimulatedCluster {
         let mut members = Vec::new();
         for node in MEMBERS {
             let mut own = stored.clone();
-            own.retain(|it| it.member.as_deref() == Some(node));
+            own.retain(|object| object.member.as_deref() == Some(node));
             readings.push(read(HoldingsSource::Api, node, self.instances.clone()));
             readings.push(read(HoldingsSource::Disk, node, own.clone()));
-            own.retain(|it| it.is_running == Some(true));
+            own.retain(|object| object.is_running == Some(true));
             readings.push(read(HoldingsSource::Processes, node, own));
-            let status = match self.evacuated == Some(node) {
-                true => MemberStatus::Evacuated,
-                false => MemberStatus::Online,
+            let status = if self.evacuated == Some(node) {
+                MemberStatus::Evacuated
+            } else {
+                MemberStatus::Online
             };
-            let groups = Vec::from_iter((node != "n3").then(|| GROUP.to_owned()));
+            let groups = if node == "n3" {
+                Vec::new()
+            } else {
+                vec![GROUP.to_owned()]
+            };
             members.push(ListedMember::new(node, status, groups));
         }
         Audit::new(members, readings)
@@ -321,7 +360,7 @@ fn falsify(audit: &mut Audit, bug: &str) -> Option<()> {
     };
     let mut readings = audit.readings.iter_mut();
     let objects = &mut readings
-        .find(|it| it.source == source && it.node == node)?
+        .find(|reading| reading.source == source && reading.node == node)?
         .objects;
     match source {
         HoldingsSource::Processes => objects.push(new_instance(VICTIM, node)),

@@ -1,4 +1,6 @@
-//! Judges joins, removals, changes of roles, transfers of the lead, and procedures.
+//! Judges joins, removals, changes of roles, transfers of leadership, and procedures.
+
+use std::ops::RangeInclusive;
 
 use harness_core::{
     history::Outcome,
@@ -10,7 +12,7 @@ use harness_core::{
 
 use super::{
     Breach, RunFacts, Tally,
-    conditions::Hindrance,
+    conditions::SkipReason,
     request::{Action, ChangeRequest},
 };
 use crate::{
@@ -23,46 +25,47 @@ use crate::{
 pub(super) const ELECTION_BEFORE_NS: u64 = 5_000 * MS;
 /// The run asks for the leader once a second, so it may notice an election this late.
 pub(super) const ELECTION_NOTICED_NS: u64 = 2_000 * MS;
-/// A leader that waits for a processor for more than one part in this many can miss its heartbeats.
-const BUSY_LEADER_PARTS: u64 = 10;
-/// A change that succeeds has the harness's own work in it, such as a wipe before and the polls after. That takes
-/// many seconds on a busy machine, and its waits for a processor are not measured.
-const BOUNDS_FOR_A_SUCCESS: u64 = 2;
+/// A leader can miss its heartbeats if it waits for a processor for more than the elapsed time divided by this.
+const BUSY_LEADER_DIVISOR: u64 = 10;
+/// A successful change may take this many times the bound. Its time includes the harness's own work, such as a wipe
+/// before it and polls after it. That work takes many seconds on a busy machine, and its waits for a processor are not
+/// measured.
+const SUCCESS_BOUND_FACTOR: u64 = 2;
 
 pub(super) fn judge(run: &RunFacts<'_>, changes: &[ChangeRequest<'_>], tally: &mut Tally) {
     for (position, change) in changes.iter().enumerate() {
         match must_succeed(run, position, change) {
             Ok(down) => judge_outcome(run, change, down, tally),
-            Err(hindrance) if !change.is_ok() => tally.leave_out(hindrance),
+            Err(reason) if !change.is_ok() => tally.skip(reason),
             Err(_) => {}
         }
     }
 }
 
-/// Succeeds if the request was valid and the cluster could serve it. Returns the member that was down, if one was.
+/// Succeeds if the request was valid and the cluster could serve it. Returns the member that was down, if any.
 fn must_succeed<'a>(
     run: &RunFacts<'a>,
     position: usize,
     change: &ChangeRequest<'_>,
-) -> Result<Option<&'a str>, Hindrance> {
+) -> Result<Option<&'a str>, SkipReason> {
     let conditions = &run.conditions;
     if conditions.expects_failure(change.start_ns) {
-        return Err(Hindrance::ExpectedToFail);
+        return Err(SkipReason::ExpectedToFail);
     }
     let is_upgrade = change.changes(ClusterChange::Release);
-    let hindrances = conditions.hindrances(change.start_ns, change.end_ns, Some(position));
-    let hindrances = hindrances.filter(|it| !(is_upgrade && *it == Hindrance::MixedReleases));
-    if let Some(hindrance) = hindrances.min() {
-        return Err(hindrance);
+    let reasons = conditions.skip_reasons(change.start_ns, change.end_ns, Some(position));
+    let reasons = reasons.filter(|reason| !(is_upgrade && *reason == SkipReason::MixedReleases));
+    if let Some(reason) = reasons.min() {
+        return Err(reason);
     }
     if !is_valid(run, change) {
-        return Err(Hindrance::NotValid);
+        return Err(SkipReason::NotValid);
     }
     let down_nodes = conditions.down_nodes(change.start_ns);
     let is_down = |node: &String| down_nodes.contains(&node.as_str());
     let needs_member = change.name != FORCED_REMOVE;
     if change.via.iter().any(is_down) || (needs_member && is_down(&change.member)) {
-        return Err(Hindrance::MemberDown);
+        return Err(SkipReason::MemberDown);
     }
     let mut down = conditions.down_members(change.start_ns);
     if change.changes(ClusterChange::DropsOthers) {
@@ -71,16 +74,16 @@ fn must_succeed<'a>(
     }
     match down[..] {
         [] => Ok(None),
-        [member] if works_without(run, change, member) => Ok(Some(member)),
-        _ => Err(Hindrance::MemberDown),
+        [member] if is_promised_without(run, change, member) => Ok(Some(member)),
+        _ => Err(SkipReason::MemberDown),
     }
 }
 
-/// Whether the request makes sense for the members of its time.
+/// Whether the request is valid for the members that the cluster had when it began.
 fn is_valid(run: &RunFacts<'_>, change: &ChangeRequest<'_>) -> bool {
     let members = run.conditions.members(change.start_ns);
     let is_member = |node: &String| members.contains(&node.as_str());
-    let fits = match &change.action {
+    let is_action_valid = match &change.action {
         Action::HinderedJoin | Action::DirectRemove => false,
         Action::Join => !is_member(&change.member),
         Action::Remove => is_member(&change.member) && members.len() > 1,
@@ -88,10 +91,11 @@ fn is_valid(run: &RunFacts<'_>, change: &ChangeRequest<'_>) -> bool {
             // A product may refuse to take the leader's vote.
             let leader = run.conditions.leader(change.start_ns);
             let may_lead = leader.is_none_or(|leader| leader == change.member);
-            is_member(&change.member) && !(change.takes_vote() && may_lead)
+            is_member(&change.member) && !(change.removes_vote() && may_lead)
         }
         Action::Transfer => is_member(&change.member) && change.outcome != Outcome::Fail,
-        // The harness alone does the wipe of a loss, and a product may refuse the join of a member that it lists.
+        // A procedure that wipes a node need not succeed: the wipe is the harness's own work, and a product may refuse
+        // the join of a member that it still lists.
         Action::Procedure { .. } => {
             is_member(&change.member)
                 && change.name != WRONG_REQUEST
@@ -99,15 +103,15 @@ fn is_valid(run: &RunFacts<'_>, change: &ChangeRequest<'_>) -> bool {
                 && !run.kinds.may_be_refused(&change.name)
         }
     };
-    fits && change.via.iter().all(is_member)
+    is_action_valid && change.via.iter().all(is_member)
 }
 
 /// Whether the system promises this change while that member is down.
-fn works_without(run: &RunFacts<'_>, change: &ChangeRequest<'_>, down: &str) -> bool {
-    let removes_it = change.name == FORCED_REMOVE && change.member == down;
+fn is_promised_without(run: &RunFacts<'_>, change: &ChangeRequest<'_>, down: &str) -> bool {
+    let removes_down_member = change.name == FORCED_REMOVE && change.member == down;
     let is_promised = run.rules.with_member_down.contains(&change.name)
-        || (removes_it && run.rules.removes_down_member);
-    let leaving = change.takes_vote().then_some(change.member.as_str());
+        || (removes_down_member && run.rules.removes_down_member);
+    let leaving = change.removes_vote().then_some(change.member.as_str());
     is_promised && run.conditions.has_majority(change.start_ns, down, leaving)
 }
 
@@ -118,18 +122,18 @@ fn judge_outcome(
     tally: &mut Tally,
 ) {
     if change.end_ns == u64::MAX {
-        return tally.leave_out(Hindrance::ShortDeadline);
+        return tally.skip(SkipReason::ShortDeadline);
     }
     let counted_ns = run.counted_ns(Some(&change.member), change.start_ns, change.end_ns);
     let is_late = counted_ns > limit_ns(run, change);
     match change.error_kind() {
-        Some(NoAnswer::NotReady | NoAnswer::NotBegun) => tally.leave_out(Hindrance::NotPrepared),
+        Some(NoAnswer::NotReady | NoAnswer::NotBegun) => tally.skip(SkipReason::NotPrepared),
         Some(NoAnswer::Timeout | NoAnswer::NoMember) if !is_late => {
-            tally.leave_out(Hindrance::ShortDeadline);
+            tally.skip(SkipReason::ShortDeadline);
         }
         Some(NoAnswer::Timeout | NoAnswer::NoMember) => report(run, change, TOO_SLOW, down, tally),
         _ if change.is_ok() && is_late => report(run, change, TOO_SLOW, down, tally),
-        _ if change.is_ok() || is_documented(run, change) => tally.changes += 1,
+        _ if change.is_ok() || is_documented_refusal(run, change) => tally.changes += 1,
         _ => report(run, change, FAILED, down, tally),
     }
 }
@@ -140,11 +144,13 @@ fn limit_ns(run: &RunFacts<'_>, change: &ChangeRequest<'_>) -> u64 {
         _ if !change.is_ok() => run.bound_ns(),
         // A procedure may install a release or restart every member, so only its own deadline limits it.
         Action::Procedure { .. } => u64::MAX,
-        _ => run.bound_ns().saturating_mul(BOUNDS_FOR_A_SUCCESS),
+        _ => run.bound_ns().saturating_mul(SUCCESS_BOUND_FACTOR),
     }
 }
 
-fn is_documented(run: &RunFacts<'_>, change: &ChangeRequest<'_>) -> bool {
+/// Whether the change ended with a refusal that the system allows. If the system declares no list of refusals, every
+/// definite failure counts as such a refusal.
+fn is_documented_refusal(run: &RunFacts<'_>, change: &ChangeRequest<'_>) -> bool {
     match (&run.rules.refusals, &change.error) {
         (Some(_), Some(error)) => run.rules.declares(&change.name, error),
         _ => change.outcome == Outcome::Fail,
@@ -159,11 +165,13 @@ fn report(
     down: Option<&str>,
     tally: &mut Tally,
 ) {
-    let account = describe(change);
-    let span_ns = (change.start_ns, change.end_ns);
+    let description = describe(change);
+    let span_ns = change.start_ns..=change.end_ns;
     if let Some(waited) = starvation(run, &change.member, span_ns, |node| change.removes(node)) {
-        let sign = waited.describe();
-        let text = format!("{account} It was not judged, because {sign}.");
+        let text = format!(
+            "{description} It was not judged, because {}.",
+            waited.describe()
+        );
         return tally.starved.push(text);
     }
     let (name, member) = (&change.name, &change.member);
@@ -180,7 +188,7 @@ fn report(
         Some(down) => format!("Of the members {members}, only {down} was down"),
         None => format!("All members ran ({members})"),
     };
-    let story = format!("{account}{limit} {cluster}, and nothing else disturbed the cluster.");
+    let story = format!("{description}{limit} {cluster}, and nothing else disturbed the cluster.");
     let shown = change.operation.as_slice();
     tally.changes += 1;
     tally.breaches.push(Breach {
@@ -197,7 +205,7 @@ fn report(
     });
 }
 
-/// `The remove of n3 began at 1.20 s, and ended 3.05 s later with: the daemon answered 500: ….`
+/// For example: `The remove of n3 began at 1.20 s, and ended 3.05 s later with the error "…".`
 fn describe(change: &ChangeRequest<'_>) -> String {
     let end = match &change.error {
         Some(error) => {
@@ -215,15 +223,18 @@ fn describe(change: &ChangeRequest<'_>) -> String {
     )
 }
 
-/// The wait for a processor that may have made the change fail: a long one of the nodes that it needs, or a shorter
-/// one of a leader that then lost its lead. A product's own short timeouts expire on such a machine. A leader that keeps
-/// its lead excuses no error: it does most of the work, and so waits longest on any busy machine.
+/// Returns a wait for a processor that may have made a request fail, by letting the product's own short timeouts expire.
+///
+/// That is either a long wait of the nodes that the request needs, or a shorter wait of a leader that was then deposed.
+/// A shorter wait of a leader that stays in office excuses no error: the leader does most of the work, so it waits
+/// longest on any busy machine.
 pub(super) fn starvation(
     run: &RunFacts<'_>,
     member: &str,
-    (start_ns, end_ns): (u64, u64),
+    span_ns: RangeInclusive<u64>,
     is_removed: impl Fn(&str) -> bool,
 ) -> Option<WaitedTime> {
+    let (start_ns, end_ns) = span_ns.into_inner();
     let of_majority = run.waits.of_request(None, start_ns, end_ns);
     let of_member = run.waits.of_node(member, start_ns, end_ns);
     let mut needed = of_majority.into_iter().chain(of_member);
@@ -234,8 +245,8 @@ pub(super) fn starvation(
     let until_ns = end_ns.saturating_add(ELECTION_NOTICED_NS);
     let length_ns = until_ns - from_ns;
     // A leader that is removed gives up its lead on purpose.
-    let deposed = run.conditions.lost_leads(from_ns, until_ns);
+    let deposed = run.conditions.deposed_leaders(from_ns, until_ns);
     let deposed = deposed.filter(|leader| !is_removed(leader));
     let mut waits = deposed.filter_map(|leader| run.waits.of_node(leader, from_ns, until_ns));
-    waits.find(|waited| length_ns - waited.counted_ns() > length_ns / BUSY_LEADER_PARTS)
+    waits.find(|waited| length_ns - waited.counted_ns() > length_ns / BUSY_LEADER_DIVISOR)
 }

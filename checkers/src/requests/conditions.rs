@@ -1,12 +1,12 @@
-//! When the cluster could certainly serve a request, and which members it had.
+//! Decides when the cluster could certainly serve a request, and which members it had.
 //!
-//! Everything that may keep a cluster from serving is an obstacle, with a start and an end:
+//! Everything that may keep a cluster from serving is a *disruption*, with a start and an end:
 //!
-//! | cause | the obstacle lasts |
+//! | cause | the disruption lasts |
 //! | --- | --- |
-//! | a daemon is killed or stopped | until the cluster has recovered from that; the member then counts as down |
-//! | a daemon is started, the lead or a role is changed, a procedure has ended | until the cluster has recovered |
-//! | a fault of the network, a pause, a slow disk | after its heal as long again, and then the time to recover |
+//! | a daemon is killed or stopped | until the cluster has recovered; the member then counts as down |
+//! | a daemon is started, the leader or a role is changed, a procedure has ended | until the cluster has recovered |
+//! | a fault of the network, a pause, a slow disk | beyond its heal for as long as it was in force, and then for the time to recover |
 //! | any other fault, a `shell` step, a node that was out of reach | for the rest of the run |
 //! | a join or removal | while it runs |
 //! | a request about holdings whose outcome is unknown | for the rest of the run |
@@ -36,7 +36,7 @@ use crate::{
     timeline::{FOREVER, InjectedFault, Timeline, back_off_ns},
 };
 
-/// These delay or drop work, and damage nothing.
+/// Faults with these effects delay or drop work, but damage nothing.
 const DELAYING_EFFECTS: [Effect; 7] = [
     Effect::CutsLinks,
     Effect::DegradesLinks,
@@ -49,14 +49,15 @@ const DELAYING_EFFECTS: [Effect; 7] = [
 /// How long before the record of its exit a daemon may have stopped answering, as while it writes a core dump.
 const DYING_NS: u64 = 2_000 * MS;
 
-/// Why a request was not judged.
+/// Why a request was not judged. If several disruptions overlap a change or a data request, the first variant that
+/// applies is reported.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) enum Hindrance {
+pub(crate) enum SkipReason {
     NotValid,
     ExpectedToFail,
-    Damage,
-    InDoubt,
-    Exit,
+    PossibleDamage,
+    IndeterminateChange,
+    UnexpectedExit,
     Fault,
     OtherChange,
     MixedReleases,
@@ -66,15 +67,15 @@ pub(crate) enum Hindrance {
     NotPrepared,
 }
 
-impl Hindrance {
+impl SkipReason {
     /// Completes "it was not judged, because".
-    pub fn reason(self) -> &'static str {
+    pub fn describe(self) -> &'static str {
         match self {
             Self::NotValid => "the request was not one that must succeed",
             Self::ExpectedToFail => "the scenario expects the failure",
-            Self::Damage => "a fault or a shell step may have done lasting harm",
-            Self::InDoubt => "an earlier change had an unknown outcome",
-            Self::Exit => "a daemon had exited by itself",
+            Self::PossibleDamage => "a fault or a shell step may have done lasting harm",
+            Self::IndeterminateChange => "an earlier change had an unknown outcome",
+            Self::UnexpectedExit => "a daemon had exited by itself",
             Self::Fault => "a fault was in force or had just been healed",
             Self::OtherChange => "another change was under way or had just ended",
             Self::MixedReleases => "the members ran different releases",
@@ -86,21 +87,21 @@ impl Hindrance {
     }
 }
 
-struct Obstacle {
+struct Disruption {
     from_ns: u64,
     until_ns: u64,
-    hindrance: Hindrance,
-    /// The position of the change that caused it. A change is no obstacle to itself.
+    reason: SkipReason,
+    /// The position of the change that caused the disruption. A change does not disrupt itself.
     cause: Option<usize>,
 }
 
-impl Obstacle {
-    /// An obstacle that no change has caused.
-    fn new(from_ns: u64, until_ns: u64, hindrance: Hindrance) -> Self {
+impl Disruption {
+    /// A disruption that no change has caused.
+    fn new(from_ns: u64, until_ns: u64, reason: SkipReason) -> Self {
         Self {
             from_ns,
             until_ns,
-            hindrance,
+            reason,
             cause: None,
         }
     }
@@ -118,9 +119,11 @@ pub(crate) struct Conditions<'a> {
     changes: &'a [ChangeRequest<'a>],
     recovery_ns: u64,
     initial_members: Vec<&'a str>,
+    /// The start and end of each step that saw every running member serve.
     settled_ns: Vec<(u64, u64)>,
+    /// The start and end of each step that the scenario expects to fail.
     expected_failures_ns: Vec<(u64, u64)>,
-    obstacles: Vec<Obstacle>,
+    disruptions: Vec<Disruption>,
     down_times: Vec<DownTime<'a>>,
     timeline: Timeline<'a>,
     voters: VoterReadings,
@@ -152,19 +155,19 @@ impl<'a> Conditions<'a> {
             initial_members: MembershipSettings::initial_members_in(meta).unwrap_or_else(all_nodes),
             settled_ns: measured.step_facts.settled_ns,
             expected_failures_ns: measured.step_facts.expected_failures_ns,
-            obstacles: Vec::new(),
+            disruptions: Vec::new(),
             down_times: Vec::new(),
             voters: VoterReadings::of(input, &timeline.observed),
             timeline,
         };
         for (start_ns, _) in conditions.timeline.shell_steps_ns.clone() {
-            conditions.add(start_ns, FOREVER, Hindrance::Damage);
+            conditions.add(start_ns, FOREVER, SkipReason::PossibleDamage);
         }
         for fault in conditions.timeline.faults.clone() {
             conditions.add_fault(fault);
         }
         let failures = conditions.failures_of_nodes();
-        conditions.obstacles.extend(failures);
+        conditions.disruptions.extend(failures);
         conditions.add_interrupted_requests(input);
         for position in 0..changes.len() {
             conditions.add_change(position);
@@ -172,9 +175,9 @@ impl<'a> Conditions<'a> {
         conditions
     }
 
-    fn add(&mut self, from_ns: u64, until_ns: u64, hindrance: Hindrance) {
-        self.obstacles
-            .push(Obstacle::new(from_ns, until_ns, hindrance));
+    fn add(&mut self, from_ns: u64, until_ns: u64, reason: SkipReason) {
+        self.disruptions
+            .push(Disruption::new(from_ns, until_ns, reason));
     }
 
     /// When the cluster has certainly recovered from what happened at this time.
@@ -193,30 +196,35 @@ impl<'a> Conditions<'a> {
         if ends_daemon(record) && is_whole_node {
             let ended_ns = record.observed_ns.unwrap_or(FOREVER);
             let started_ns = record.heal_asked_ns.unwrap_or(healed_ns);
-            self.add(start_ns, self.recovered_ns(ended_ns), Hindrance::Fault);
-            self.add(started_ns, self.recovered_ns(healed_ns), Hindrance::Fault);
+            self.add(start_ns, self.recovered_ns(ended_ns), SkipReason::Fault);
+            self.add(started_ns, self.recovered_ns(healed_ns), SkipReason::Fault);
             self.down_times.extend(fault.nodes().map(|node| DownTime {
                 node,
                 from_ns: start_ns,
                 until_ns: healed_ns,
             }));
         } else if effects.only_ends_process() || effects.has_only(&[Effect::MovesLeader]) {
-            self.add(start_ns, self.recovered_ns(healed_ns), Hindrance::Fault);
+            self.add(start_ns, self.recovered_ns(healed_ns), SkipReason::Fault);
         } else if effects.has_only(&DELAYING_EFFECTS) {
             let silent_ns = back_off_ns(healed_ns.saturating_sub(start_ns));
             let after_ns = silent_ns.saturating_add(self.recovery_ns);
             let until_ns = healed_ns.saturating_add(after_ns);
-            self.add(start_ns, until_ns, Hindrance::Fault);
+            self.add(start_ns, until_ns, SkipReason::Fault);
         } else {
-            self.add(start_ns, FOREVER, Hindrance::Damage);
+            self.add(start_ns, FOREVER, SkipReason::PossibleDamage);
         }
     }
 
-    /// The checkers `crashes` and `completeness` report these.
-    fn failures_of_nodes(&self) -> Vec<Obstacle> {
-        let mut obstacles = Vec::new();
+    /// The disruptions by unreachable nodes and unexpected exits. The checkers `completeness` and `crashes` report
+    /// those failures.
+    fn failures_of_nodes(&self) -> Vec<Disruption> {
+        let mut disruptions = Vec::new();
         for (_, outage) in &self.timeline.outages {
-            obstacles.push(Obstacle::new(outage.from_ns, FOREVER, Hindrance::Damage));
+            disruptions.push(Disruption::new(
+                outage.from_ns,
+                FOREVER,
+                SkipReason::PossibleDamage,
+            ));
         }
         for exit in &self.timeline.exits {
             let mut restarts = self.timeline.observed.restarts.iter();
@@ -224,12 +232,17 @@ impl<'a> Conditions<'a> {
                 restarts.find(|(at_ns, name)| *at_ns >= exit.at_ns && *name == exit.node.name);
             let until_ns = restart.map_or(FOREVER, |(at_ns, _)| self.recovered_ns(*at_ns));
             let from_ns = exit.at_ns.saturating_sub(DYING_NS);
-            obstacles.push(Obstacle::new(from_ns, until_ns, Hindrance::Exit));
+            disruptions.push(Disruption::new(
+                from_ns,
+                until_ns,
+                SkipReason::UnexpectedExit,
+            ));
         }
-        obstacles
+        disruptions
     }
 
-    /// What such a request has left may block others. The checker `holdings` judges that.
+    /// A request about holdings whose outcome is unknown may leave remnants that block later requests. The checker
+    /// `holdings` judges those remnants.
     fn add_interrupted_requests(&mut self, input: &CheckInput<'_>) {
         let kinds = OperationKinds::of(input.meta);
         let mut operations = input.history.operations.iter();
@@ -237,7 +250,11 @@ impl<'a> Conditions<'a> {
             operation.outcome == Outcome::Info && Request::of(operation, &kinds).is_some()
         });
         if let Some(ended_ns) = first.and_then(|first| first.completed_ns) {
-            self.add(ended_ns.saturating_add(1), FOREVER, Hindrance::InDoubt);
+            self.add(
+                ended_ns.saturating_add(1),
+                FOREVER,
+                SkipReason::IndeterminateChange,
+            );
         }
     }
 
@@ -248,18 +265,21 @@ impl<'a> Conditions<'a> {
             Action::Join | Action::Remove => change.end_ns,
             _ => self.recovered_ns(change.end_ns),
         };
-        let mut obstacles = vec![(until_ns, Hindrance::OtherChange)];
-        if leaves_doubt(change) {
-            obstacles.push((self.end_of_doubt_ns(position), Hindrance::InDoubt));
+        let mut disruptions = vec![(until_ns, SkipReason::OtherChange)];
+        if is_indeterminate(change) {
+            disruptions.push((
+                self.indeterminate_until_ns(position),
+                SkipReason::IndeterminateChange,
+            ));
         }
         if change.changes(ClusterChange::Release) {
-            obstacles.push((self.end_of_upgrade_ns(position), Hindrance::MixedReleases));
+            disruptions.push((self.end_of_upgrade_ns(position), SkipReason::MixedReleases));
         }
-        for (until_ns, hindrance) in obstacles {
-            self.obstacles.push(Obstacle {
+        for (until_ns, reason) in disruptions {
+            self.disruptions.push(Disruption {
                 from_ns: change.start_ns,
                 until_ns,
-                hindrance,
+                reason,
                 cause: Some(position),
             });
         }
@@ -276,22 +296,23 @@ impl<'a> Conditions<'a> {
         }
     }
 
-    /// Only a join or removal that succeeds shows what has become of a member. Nothing shows that for other changes.
-    fn end_of_doubt_ns(&self, position: usize) -> u64 {
+    /// When the effect of an indeterminate change is known again. Only a later successful join or removal of the same
+    /// member shows that, so every other kind of change stays indeterminate for the rest of the run.
+    fn indeterminate_until_ns(&self, position: usize) -> u64 {
         let is_join_or_remove = |change: &ChangeRequest<'_>| {
             matches!(
                 change.action,
                 Action::Join | Action::HinderedJoin | Action::Remove
             )
         };
-        let doubtful = &self.changes[position];
-        if !is_join_or_remove(doubtful) {
+        let indeterminate = &self.changes[position];
+        if !is_join_or_remove(indeterminate) {
             return FOREVER;
         }
         let repair = self.changes[position + 1..].iter().find(|later| {
-            later.member == doubtful.member
+            later.member == indeterminate.member
                 && is_join_or_remove(later)
-                && !leaves_doubt(later)
+                && !is_indeterminate(later)
                 && later.is_ok()
         });
         repair.map_or(FOREVER, |repair| self.recovered_ns(repair.end_ns))
@@ -314,31 +335,38 @@ impl<'a> Conditions<'a> {
         each.max().unwrap_or(FOREVER)
     }
 
-    /// What may have kept the cluster from serving in this time. `own` is the position of the change that is judged.
-    pub fn hindrances(
+    /// The reason of each disruption in this time. `own` is the position of the change that is judged.
+    pub fn skip_reasons(
         &self,
         from_ns: u64,
         until_ns: u64,
         own: Option<usize>,
-    ) -> impl Iterator<Item = Hindrance> {
-        let during = self.obstacles.iter().filter(move |obstacle| {
-            let is_own = own.is_some() && obstacle.cause == own;
-            obstacle.from_ns <= until_ns && from_ns < obstacle.until_ns && !is_own
+    ) -> impl Iterator<Item = SkipReason> {
+        let during = self.disruptions.iter().filter(move |disruption| {
+            let is_own = own.is_some() && disruption.cause == own;
+            disruption.from_ns <= until_ns && from_ns < disruption.until_ns && !is_own
         });
-        during.map(|obstacle| obstacle.hindrance)
+        during.map(|disruption| disruption.reason)
     }
 
-    /// Why a log may lack a line. Also a later fault may have damaged it, as a cut of the power does.
-    pub fn damage_to_logs(&self) -> Option<Hindrance> {
-        let mut at_any_time = self.hindrances(0, FOREVER, None);
-        at_any_time.find(|hindrance| *hindrance == Hindrance::Damage)
+    /// Returns a reason if the logs may be damaged, so that a missing line proves nothing. Faults at any time count,
+    /// because a later fault such as a power cut can remove earlier lines.
+    pub fn damage_to_logs(&self) -> Option<SkipReason> {
+        let mut at_any_time = self.skip_reasons(0, FOREVER, None);
+        at_any_time.find(|reason| *reason == SkipReason::PossibleDamage)
     }
 
-    /// When the last obstacle before this time ended. `None` if one is in force.
-    pub fn calm_since_ns(&self, at_ns: u64) -> Option<u64> {
-        let begun = self.obstacles.iter().filter(|it| it.from_ns <= at_ns);
-        let calm_ns = begun.map(|obstacle| obstacle.until_ns).max().unwrap_or(0);
-        (calm_ns <= at_ns).then_some(calm_ns)
+    /// When the last disruption before this time ended. Returns `None` if a disruption is in force.
+    pub fn undisrupted_since_ns(&self, at_ns: u64) -> Option<u64> {
+        let begun = self
+            .disruptions
+            .iter()
+            .filter(|disruption| disruption.from_ns <= at_ns);
+        let last_end_ns = begun
+            .map(|disruption| disruption.until_ns)
+            .max()
+            .unwrap_or(0);
+        (last_end_ns <= at_ns).then_some(last_end_ns)
     }
 
     /// Whether a step that must not succeed ran at this time.
@@ -367,7 +395,7 @@ impl<'a> Conditions<'a> {
     pub fn down_nodes(&self, at_ns: u64) -> Vec<&'a str> {
         let times = self.down_times.iter();
         let during = times.filter(|time| (time.from_ns..time.until_ns).contains(&at_ns));
-        let mut nodes = Vec::from_iter(during.map(|time| time.node));
+        let mut nodes: Vec<_> = during.map(|time| time.node).collect();
         nodes.sort_unstable();
         nodes.dedup();
         nodes
@@ -383,7 +411,7 @@ impl<'a> Conditions<'a> {
     }
 
     /// Whether the voters had a majority without `down`, also once `leaving` has lost its vote. Only readings after
-    /// the last change count, and without any the answer is no.
+    /// the last change count. Without such a reading the result is `false`.
     pub fn has_majority(&self, at_ns: u64, down: &str, leaving: Option<&str>) -> bool {
         let ends = self.changes.iter().map(|change| change.end_ns);
         let changed_ns = ends.filter(|end_ns| *end_ns <= at_ns).max().unwrap_or(0);
@@ -399,8 +427,8 @@ impl<'a> Conditions<'a> {
         !readings.is_empty() && readings.iter().all(holds)
     }
 
-    /// The nodes that were seen to lose the lead in this time.
-    pub fn lost_leads(&self, from_ns: u64, until_ns: u64) -> impl Iterator<Item = &str> {
+    /// The nodes that were seen to lose leadership in this time.
+    pub fn deposed_leaders(&self, from_ns: u64, until_ns: u64) -> impl Iterator<Item = &str> {
         self.timeline
             .observed
             .leaders
@@ -420,8 +448,9 @@ impl<'a> Conditions<'a> {
     }
 }
 
-/// Whether the change may have left a part of its effect.
-fn leaves_doubt(change: &ChangeRequest<'_>) -> bool {
+/// Whether the change's effect on the members is unknown: it may have been applied in part, or its node has joined
+/// under another name.
+fn is_indeterminate(change: &ChangeRequest<'_>) -> bool {
     let has_taken_other_name = change
         .operation
         .is_some_and(|operation| operation.input["under"].is_string());

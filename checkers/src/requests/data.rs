@@ -19,24 +19,24 @@ use harness_core::{
 use super::{
     Breach, RunFacts, Tally,
     changes::{ELECTION_BEFORE_NS, ELECTION_NOTICED_NS},
-    conditions::Hindrance,
+    conditions::SkipReason,
 };
 use crate::{
     service::MS,
     words::{self, end_ns, seconds},
 };
 
-/// After this long without a request of a name, its load is taken to have paused.
+/// A pause this long between two requests of the same name ends a series of failures.
 const IDLE_NS: u64 = 5_000 * MS;
-/// Fewer failures in a row may all be those of connections that had gone stale.
+/// A stall needs this many failures in a row. Fewer failures may all come from stale connections.
 const STALL_REQUESTS: usize = 10;
-/// Each request has a short deadline of its own, and all can miss it while the nodes wait for a processor for more than
-/// one part in this many.
-const BUSY_PARTS: u64 = 10;
+/// A stall is excused if the nodes waited for a processor for more than its length divided by this. Each request has a
+/// short deadline of its own, and on such a machine all requests can miss it.
+const BUSY_DIVISOR: u64 = 10;
 const REQUESTS_PER_BUDGET_CHECK: usize = 1_024;
 
 /// Requests of one name that followed each other without a success.
-struct Failures<'a> {
+struct FailureSeries<'a> {
     first: &'a Operation,
     end_ns: u64,
     count: usize,
@@ -55,7 +55,7 @@ pub(super) fn judge(
     let may_fail = RunSettings::of(run.input.meta).may_fail;
     let operations = run.input.history.operations.iter();
     let of_load = operations.take_while(|operation| operation.invoked_ns < load_end_ns);
-    let mut series: BTreeMap<&str, Failures<'_>> = BTreeMap::new();
+    let mut series: BTreeMap<&str, FailureSeries<'_>> = BTreeMap::new();
     for (position, request) in of_load.enumerate() {
         if position.is_multiple_of(REQUESTS_PER_BUDGET_CHECK) {
             budget.spend(0)?;
@@ -76,15 +76,15 @@ pub(super) fn judge(
             continue;
         }
         match must_succeed(run, request) {
-            Ok(Some(_)) if kind.effect == Effect::Manage => tally.leave_out(Hindrance::MemberDown),
+            Ok(Some(_)) if kind.effect == Effect::Manage => tally.skip(SkipReason::MemberDown),
             Ok(down) => {
                 judge_failure(run, request, down, tally);
                 if down.is_none() {
                     add_to_series(run, &mut series, request, tally);
                 }
             }
-            Err(hindrance) => {
-                tally.leave_out(hindrance);
+            Err(reason) => {
+                tally.skip(reason);
                 series.remove(&*request.f);
             }
         }
@@ -92,15 +92,18 @@ pub(super) fn judge(
     Ok(())
 }
 
-/// Succeeds if the cluster could serve the request. Returns the member that was down, if one was.
-fn must_succeed<'a>(run: &RunFacts<'a>, request: &Operation) -> Result<Option<&'a str>, Hindrance> {
+/// Succeeds if the cluster could serve the request. Returns the member that was down, if any.
+fn must_succeed<'a>(
+    run: &RunFacts<'a>,
+    request: &Operation,
+) -> Result<Option<&'a str>, SkipReason> {
     let (conditions, start_ns) = (&run.conditions, request.invoked_ns);
     if conditions.expects_failure(start_ns) {
-        return Err(Hindrance::ExpectedToFail);
+        return Err(SkipReason::ExpectedToFail);
     }
-    let completed_ns = request.completed_ns.ok_or(Hindrance::ShortDeadline)?;
-    if let Some(hindrance) = conditions.hindrances(start_ns, completed_ns, None).min() {
-        return Err(hindrance);
+    let completed_ns = request.completed_ns.ok_or(SkipReason::ShortDeadline)?;
+    if let Some(reason) = conditions.skip_reasons(start_ns, completed_ns, None).min() {
+        return Err(reason);
     }
     match conditions.down_members(start_ns)[..] {
         [] => Ok(None),
@@ -110,7 +113,7 @@ fn must_succeed<'a>(run: &RunFacts<'a>, request: &Operation) -> Result<Option<&'
         {
             Ok(Some(down))
         }
-        _ => Err(Hindrance::MemberDown),
+        _ => Err(SkipReason::MemberDown),
     }
 }
 
@@ -122,16 +125,12 @@ fn judge_failure(run: &RunFacts<'_>, request: &Operation, down: Option<&str>, ta
         tally.data_requests += 1;
         return;
     }
-    // A statement that is under way when the lead changes can end with any error.
+    // A statement that is under way when the leader changes can end with any error.
     let from_ns = request.invoked_ns.saturating_sub(ELECTION_BEFORE_NS);
     let until_ns = end_ns(request).saturating_add(ELECTION_NOTICED_NS);
-    if run
-        .conditions
-        .lost_leads(from_ns, until_ns)
-        .next()
-        .is_some()
-    {
-        return tally.leave_out(Hindrance::Election);
+    let mut deposed = run.conditions.deposed_leaders(from_ns, until_ns);
+    if deposed.next().is_some() {
+        return tally.skip(SkipReason::Election);
     }
     let cluster = match down {
         Some(down) => format!("Only {down} was down"),
@@ -158,19 +157,19 @@ fn judge_failure(run: &RunFacts<'_>, request: &Operation, down: Option<&str>, ta
 /// Adds a failure to the series of its name, and reports the series once it exceeds the bound.
 fn add_to_series<'a>(
     run: &RunFacts<'_>,
-    series: &mut BTreeMap<&'a str, Failures<'a>>,
+    series: &mut BTreeMap<&'a str, FailureSeries<'a>>,
     request: &'a Operation,
     tally: &mut Tally,
 ) {
-    let new = || Failures {
+    let new_series = || FailureSeries {
         first: request,
         end_ns: end_ns(request),
         count: 0,
         is_reported: false,
     };
-    let failures = series.entry(&request.f).or_insert_with(new);
+    let failures = series.entry(&request.f).or_insert_with(new_series);
     if request.invoked_ns > failures.end_ns.saturating_add(IDLE_NS) {
-        *failures = new();
+        *failures = new_series();
     }
     failures.count += 1;
     failures.end_ns = failures.end_ns.max(end_ns(request));
@@ -181,18 +180,19 @@ fn add_to_series<'a>(
     }
     let is_undisturbed = run
         .conditions
-        .hindrances(from_ns, until_ns, None)
+        .skip_reasons(from_ns, until_ns, None)
         .next()
         .is_none();
-    let (length_ns, counted_ns) = (until_ns - from_ns, run.counted_ns(None, from_ns, until_ns));
-    let was_busy = length_ns - counted_ns > length_ns / BUSY_PARTS;
+    let length_ns = until_ns - from_ns;
+    let counted_ns = run.counted_ns(None, from_ns, until_ns);
+    let was_busy = length_ns - counted_ns > length_ns / BUSY_DIVISOR;
     if is_undisturbed && !was_busy && counted_ns > run.bound_ns() {
         failures.is_reported = true;
-        tally.breaches.push(stall(run, failures, request));
+        tally.breaches.push(stall_breach(run, failures, request));
     }
 }
 
-fn stall(run: &RunFacts<'_>, failures: &Failures<'_>, last: &Operation) -> Breach {
+fn stall_breach(run: &RunFacts<'_>, failures: &FailureSeries<'_>, last: &Operation) -> Breach {
     let story = format!(
         "From {} to {}, {} in a row failed, the last with the error \"{}\". The bound is {}. All members ran, and nothing disturbed the cluster.",
         seconds(failures.first.invoked_ns),

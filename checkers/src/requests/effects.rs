@@ -19,7 +19,7 @@ use crate::{
     words::{self, seconds},
 };
 
-/// The periodic task logs its line at its end, which is at most this long after it has written a source.
+/// The periodic task logs its line when it ends, which is at most this long after it has rewritten the source.
 const REST_OF_TASK_NS: u64 = 3_000 * MS;
 
 pub(super) fn judge(run: &RunFacts<'_>, changes: &[ChangeRequest<'_>], tally: &mut Tally) {
@@ -38,19 +38,19 @@ pub(super) fn judge(run: &RunFacts<'_>, changes: &[ChangeRequest<'_>], tally: &m
         let Some(view) = stale.min_by_key(|view| view.end_ns) else {
             continue;
         };
-        // The task may have read the members before the change, and written them after it.
+        // A run of the periodic task excuses the stale view: the task may have read the members before the change, and
+        // written them after it.
         let until_ns = view.end_ns.saturating_add(REST_OF_TASK_NS);
-        let has_not_run =
-            |log: &HookLog| log.lacks(&prompt.rewritten_at, change.start_ns, until_ns);
-        let is_unexplained = |node: &&str| logs.get(node).is_some_and(has_not_run);
-        let is_none_down = run.conditions.down_members(change.start_ns).is_empty();
-        if !is_none_down || !members.iter().all(is_unexplained) {
+        let lacks_task = |log: &HookLog| log.lacks(&prompt.rewritten_at, change.start_ns, until_ns);
+        let has_not_run_task = |node: &&str| logs.get(node).is_some_and(lacks_task);
+        let were_all_up = run.conditions.down_members(change.start_ns).is_empty();
+        if !were_all_up || !members.iter().all(has_not_run_task) {
             continue;
         }
         let conditions = &run.conditions;
-        let mut hindrances = conditions.hindrances(change.start_ns, view.end_ns, Some(position));
-        match conditions.damage_to_logs().or(hindrances.next()) {
-            Some(hindrance) => tally.leave_out(hindrance),
+        let mut reasons = conditions.skip_reasons(change.start_ns, view.end_ns, Some(position));
+        match conditions.damage_to_logs().or(reasons.next()) {
+            Some(reason) => tally.skip(reason),
             None => tally.breaches.push(breach(change, view)),
         }
     }
@@ -69,6 +69,7 @@ fn first_view_after<'a>(
     read.min_by_key(|view| view.start_ns)
 }
 
+/// Whether the view still lists a removed member, or does not yet list a member that has joined.
 fn is_stale(view: &View, change: &ChangeRequest<'_>) -> bool {
     let mut members = view.members().into_iter().flatten();
     let is_listed = members.any(|member| member.name.as_ref() == Some(&change.member));

@@ -24,7 +24,7 @@ use crate::{
     words::{self, seconds},
 };
 
-/// The offset of a node's clock is known only so well.
+/// The largest error in the measured offset of a node's clock.
 const CLOCK_ERROR_NS: u64 = 250 * MS;
 
 pub(super) fn judge(run: &RunFacts<'_>, changes: &[ChangeRequest<'_>], tally: &mut Tally) {
@@ -42,15 +42,18 @@ pub(super) fn judge(run: &RunFacts<'_>, changes: &[ChangeRequest<'_>], tally: &m
             if nodes.is_empty() {
                 continue;
             }
-            let mut hindrances = run.conditions.hindrances(start_ns, end_ns, Some(position));
-            match run.conditions.damage_to_logs().or(hindrances.next()) {
-                Some(hindrance) => tally.leave_out(hindrance),
+            let mut reasons = run
+                .conditions
+                .skip_reasons(start_ns, end_ns, Some(position));
+            match run.conditions.damage_to_logs().or(reasons.next()) {
+                Some(reason) => tally.skip(reason),
                 None => tally.breaches.push(breach(hook, change, &nodes)),
             }
         }
     }
 }
 
+/// Whether this change must have run the hook.
 fn is_due(hook: &PromisedHook, change: &ChangeRequest<'_>) -> bool {
     let Some(operation) = change.operation.filter(|_| hook.request == change.name) else {
         return false;
@@ -79,7 +82,7 @@ fn nodes_of<'a>(
     if hook.on == HookNodes::OtherMembers {
         nodes.retain(|node| *node != change.member);
     } else if change.action == Action::Remove {
-        // The remains of a failed join can be removed too, and their node is no longer part of the cluster.
+        // A removal may also target the remnants of a failed join. That node is no member, so it need not run the hook.
         nodes.retain(|node| *node == change.member);
     } else {
         nodes = vec![&change.member];
@@ -97,7 +100,7 @@ pub(super) struct HookLog<'a> {
 }
 
 impl<'a> HookLog<'a> {
-    /// By the node's name. A log that was not read whole proves nothing, and is left out.
+    /// Returns the logs by the name of their node. A log that was read only in part proves nothing, and is left out.
     pub fn all(run: &RunFacts<'a>, hooks: &LoggedHooks) -> BTreeMap<&'a str, Self> {
         let (input, meta) = (&run.input, run.input.meta);
         let unread = reach::unread(input, NodeData::Logs);
@@ -108,7 +111,7 @@ impl<'a> HookLog<'a> {
             }
             let files = input.logs.iter().filter(|log| log.node == node.name);
             let lines = files.flat_map(|log| log.bytes.split(|byte| *byte == b'\n'));
-            let lines = Vec::from_iter(lines);
+            let lines: Vec<_> = lines.collect();
             let announced_ns = times_of(&lines, &hooks.announcement).min();
             if let Some(announced_ns) = announced_ns {
                 let log = Self {
@@ -131,9 +134,11 @@ impl<'a> HookLog<'a> {
     }
 }
 
-/// The times of the lines that end so.
-fn times_of(lines: &[&[u8]], end: &str) -> impl Iterator<Item = u64> {
-    let matching = lines.iter().filter(|line| line.ends_with(end.as_bytes()));
+/// The timestamps of the lines that end with `suffix`.
+fn times_of(lines: &[&[u8]], suffix: &str) -> impl Iterator<Item = u64> {
+    let matching = lines
+        .iter()
+        .filter(|line| line.ends_with(suffix.as_bytes()));
     matching.filter_map(|line| stamp_in(line))
 }
 

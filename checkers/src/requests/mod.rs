@@ -1,9 +1,12 @@
 //! `requests`: a valid request succeeds within a bound, on a cluster that can serve it.
 //!
-//! 1. A request is judged only if the run proves both: that it was valid, and that the cluster could serve it.
-//!    In doubt it is left out. The result counts the failures that were left out, by their reasons.
-//! 2. What a system documents as refused is valid. Each system declares that in its [`RequestRules`].
-//! 3. Time counts only while the nodes had the processor. An error on a starved machine is a warning.
+//! A *breach* is a request that must succeed, but fails, takes too long or lacks a promised effect.
+//!
+//! 1. A request is judged only if the run proves that it was valid and that the cluster could serve it. Otherwise it
+//!    is skipped. The result counts the skipped failures by their reasons.
+//! 2. A refusal that the system documents is no breach. Each system declares its refusals in its [`RequestRules`].
+//! 3. Time counts only while the nodes had the processor. An error on a machine that was starved of processor time is
+//!    only a warning.
 //! 4. A signature names the request, the kind of breach, and whether a member was down. It has no error text.
 //!
 //! | module | job |
@@ -11,12 +14,13 @@
 //! | `request` | lists the changes of the cluster, from the history and the scenario's steps |
 //! | `conditions` | says when the cluster could serve, and which members it had |
 //! | `changes` | judges joins, removals, roles, transfers and procedures |
-//! | `assertions` | judges the assertion of a check that has failed |
+//! | `assertions` | reports a failed assertion of a check |
 //! | `hooks` | judges the hooks of joins and removals |
 //! | `effects` | judges whether joins and removals have reached every member when they succeed |
 //! | `starts` | judges the starts of daemons |
-//! | `stops` | judges their graceful stops |
+//! | `stops` | judges the graceful stops of daemons |
 //! | `data` | judges reads and writes |
+//! | `voters` | lists which members had a vote |
 //!
 //! The checker knows no names of procedures or data operations. It asks `OperationKinds`, so it also judges the
 //! requests of a workload that a program adds.
@@ -45,7 +49,7 @@ use harness_core::{
     verdict::{Budget, CheckInput, CheckResult, Checker, Severity, Verdict, Witness},
 };
 
-use self::conditions::{Conditions, Hindrance};
+use self::conditions::{Conditions, SkipReason};
 use crate::{
     descriptor::{CheckerInfo, option_names, parse_options},
     processor::{ProcessorWaits, WaitedTime},
@@ -73,7 +77,7 @@ pub(crate) const CHECKER: CheckerInfo = CheckerInfo {
 
 struct RequestChecker(RequestRules);
 
-/// What the parts of the checker share.
+/// The run and the facts derived from it, which all modules of the checker read.
 struct RunFacts<'a> {
     input: CheckInput<'a>,
     rules: &'a RequestRules,
@@ -87,23 +91,24 @@ impl RunFacts<'_> {
         self.rules.bound_ms.saturating_mul(MS)
     }
 
-    /// The longest wait for a processor among those that a request needs: a majority of the members, each node that
-    /// led in this time, and `node`. `None` if none of them was measured.
-    fn waited(&self, node: Option<&str>, from_ns: u64, until_ns: u64) -> Option<WaitedTime> {
+    /// The longest wait for a processor among the nodes that a request needs: a majority of the members, each node that
+    /// led in this time, and `node`. Returns `None` if none of these nodes was measured.
+    fn longest_wait(&self, node: Option<&str>, from_ns: u64, until_ns: u64) -> Option<WaitedTime> {
         let members = self.conditions.members(from_ns);
-        let mut needed = Vec::from_iter(self.conditions.lost_leads(from_ns, until_ns));
+        let mut needed: Vec<_> = self.conditions.deposed_leaders(from_ns, until_ns).collect();
         needed.extend(self.conditions.leader(until_ns));
         needed.extend(node);
-        let own = needed
+        let of_needed = needed
             .iter()
             .filter_map(|node| self.waits.of_node(node, from_ns, until_ns));
-        own.chain(self.waits.of_majority(&members, from_ns, until_ns))
+        of_needed
+            .chain(self.waits.of_majority(&members, from_ns, until_ns))
             .min_by_key(|time| time.counted_ns())
     }
 
-    /// The part of this time in which those nodes had the processor.
+    /// The part of this time in which the nodes that a request needs had the processor.
     fn counted_ns(&self, node: Option<&str>, from_ns: u64, until_ns: u64) -> u64 {
-        let waited = self.waited(node, from_ns, until_ns);
+        let waited = self.longest_wait(node, from_ns, until_ns);
         waited.map_or(until_ns.saturating_sub(from_ns), WaitedTime::counted_ns)
     }
 }
@@ -112,10 +117,11 @@ impl RunFacts<'_> {
 struct Breach {
     /// The name of the request.
     request: String,
-    /// What it did, for the signature: `fails`.
+    /// The words that follow the request's name in the signature, such as `fails`.
     verb: String,
-    /// The member that was down.
+    /// The member that was down during the request, if any.
     down: Option<String>,
+    /// The member that the request was about.
     member: Option<String>,
     witness: Witness,
 }
@@ -131,39 +137,36 @@ impl Breach {
     }
 }
 
-/// What has been judged so far.
+/// The counts of judged requests, and the breaches found so far.
 #[derive(Default)]
 struct Tally {
     changes: usize,
     starts: usize,
     data_requests: usize,
     breaches: Vec<Breach>,
-    /// The failures that were not judged.
-    left_out: BTreeMap<Hindrance, usize>,
+    /// The number of failures that were not judged, for each reason.
+    skipped: BTreeMap<SkipReason, usize>,
     /// A sentence for each failure that a starved machine may explain.
     starved: Vec<String>,
 }
 
 impl Tally {
-    fn leave_out(&mut self, hindrance: Hindrance) {
-        *self.left_out.entry(hindrance).or_default() += 1;
+    fn skip(&mut self, reason: SkipReason) {
+        *self.skipped.entry(reason).or_default() += 1;
     }
 
     fn summary(&self) -> String {
-        let counts = [
-            words::plural(self.changes, "change", "changes"),
-            words::plural(self.starts, "start", "starts"),
-            words::plural(self.data_requests, "data request", "data requests"),
-        ];
-        let [changes, starts, data] = counts;
-        let left_out = match self.left_out.values().sum() {
+        let changes = words::plural(self.changes, "change", "changes");
+        let starts = words::plural(self.starts, "start", "starts");
+        let data = words::plural(self.data_requests, "data request", "data requests");
+        let skipped = match self.skipped.values().sum() {
             0 => String::new(),
             count => format!(
                 "; {} not judged",
                 words::plural(count, "failure", "failures")
             ),
         };
-        format!("{changes}, {starts} and {data} ended as expected{left_out}")
+        format!("{changes}, {starts} and {data} ended as expected{skipped}")
     }
 
     fn into_result(self) -> CheckResult {
@@ -179,9 +182,9 @@ impl Tally {
         result.set_figure("change_count", self.changes);
         result.set_figure("start_count", self.starts);
         result.set_figure("data_request_count", self.data_requests);
-        for (hindrance, count) in &self.left_out {
+        for (reason, count) in &self.skipped {
             let failures = words::plural(*count, "failure was", "failures were");
-            let text = format!("{failures} not judged, because {}", hindrance.reason());
+            let text = format!("{failures} not judged, because {}", reason.describe());
             result.note("not-judged", Severity::Info, text);
         }
         for text in self.starved {

@@ -1,4 +1,6 @@
-//! Simulated runs in which a request does not get its expected outcome, each beside twins that have an excuse.
+//! Simulated runs in which a request does not get its expected outcome.
+//!
+//! The checker must report each of these symptoms in a healthy cluster, and none of them after an event that excuses it.
 
 use std::time::Duration;
 
@@ -108,10 +110,14 @@ pub(super) fn healthy_run() -> SimulatedRun {
     });
     let members = Vec::from(MEMBERS.map(str::to_owned));
     let mut observed = Observed::default();
-    observed.voters = Vec::from_iter((0..40).map(|round| (round * 5 * SECOND, members.clone())));
+    observed.voters = (0..40)
+        .map(|round| (round * 5 * SECOND, members.clone()))
+        .collect();
     observed.leaders = vec![(0, Some("n1".to_owned()))];
     observed.store_in(&mut run.meta);
-    MembershipSettings::update(&mut run.meta, |it| it.initial_members = Some(members));
+    MembershipSettings::update(&mut run.meta, |settings| {
+        settings.initial_members = Some(members)
+    });
     request(&mut run, 0, 1, DATA_WRITE, json!(0), None);
     run
 }
@@ -218,9 +224,10 @@ fn stay_unready(run: &mut SimulatedRun) {
             node: "n2".into(),
             start_ns: second * SECOND,
             end_ns: second * SECOND + MS,
-            reading: match second < killed_s {
-                true => Reading::Members(Vec::new()),
-                false => silence,
+            reading: if second < killed_s {
+                Reading::Members(Vec::new())
+            } else {
+                silence
             },
             raft: None,
         });
@@ -244,7 +251,7 @@ pub(super) fn hang_in_stop(run: &mut SimulatedRun) {
     });
 }
 
-/// Causes that excuse every planted bug. They come before it in the history.
+/// Causes that excuse every planted bug. They come before the bug in the history.
 const EXCUSES: [fn(&mut SimulatedRun); 3] = [
     |run| run.faults.push(fault("bitflip", "n1", 5, 6)),
     |run| {
@@ -258,8 +265,8 @@ const EXCUSES: [fn(&mut SimulatedRun); 3] = [
         )
     },
     |run| {
-        Measurements::update(&mut run.meta, |it| {
-            it.shell_steps_ns = vec![(SECOND, SECOND)]
+        Measurements::update(&mut run.meta, |measured| {
+            measured.shell_steps_ns = vec![(SECOND, SECOND)]
         })
     },
 ];

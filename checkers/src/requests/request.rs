@@ -1,4 +1,4 @@
-//! The requests that change a cluster, in one form: from the history, and from a scenario's steps.
+//! Collects the requests that change a cluster from the history and from a scenario's steps, and gives them one type.
 
 use harness_core::{
     event::{ANSWERED_ERROR, OpError},
@@ -21,26 +21,25 @@ use serde::Deserialize;
 /// The error kind of a request that the system does not have.
 const NOT_OFFERED: &str = "not-offered";
 
-/// What a request asks for.
 #[derive(Clone, Debug, PartialEq)]
 pub(crate) enum Action {
     Join,
-    /// A join that is made to fail, or that leaves out the wipe. It need not succeed, and may leave remains.
+    /// A join that is made to fail, or that leaves out the wipe. It need not succeed, and may leave remnants.
     HinderedJoin,
     Remove,
-    /// A removal by raft's own request, behind the product's back.
+    /// A removal that is sent directly to raft, and bypasses the product.
     DirectRemove,
     Assign(Role),
     Transfer,
     Procedure {
         changes: Vec<ClusterChange>,
-        /// The further nodes that it acts on.
+        /// The nodes that the procedure acts on besides the request's member.
         others: Vec<String>,
     },
 }
 
 pub(crate) struct ChangeRequest<'a> {
-    /// As in the rules and in signatures.
+    /// The name by which the rules and signatures refer to the request.
     pub name: String,
     pub action: Action,
     pub member: String,
@@ -64,7 +63,7 @@ impl ChangeRequest<'_> {
         matches!(&self.action, Action::Procedure { changes, .. } if changes.contains(&change))
     }
 
-    /// The further nodes of a procedure.
+    /// The nodes that a procedure acts on besides `member`.
     pub fn others(&self) -> &[String] {
         match &self.action {
             Action::Procedure { others, .. } => others,
@@ -72,7 +71,7 @@ impl ChangeRequest<'_> {
         }
     }
 
-    /// Whether it takes this node out of the cluster if it succeeds.
+    /// Whether the request takes this node out of the cluster if it succeeds.
     pub fn removes(&self, node: &str) -> bool {
         match self.action {
             Action::Remove | Action::DirectRemove => self.member == node,
@@ -83,8 +82,8 @@ impl ChangeRequest<'_> {
         }
     }
 
-    /// Whether its member has no vote afterwards.
-    pub fn takes_vote(&self) -> bool {
+    /// Whether `member` has no vote once the request has succeeded.
+    pub fn removes_vote(&self) -> bool {
         self.removes(&self.member)
             || matches!(self.action, Action::Assign(role) if role != Role::Voter)
     }
@@ -100,7 +99,9 @@ pub(crate) fn changes<'a>(
     kinds: &OperationKinds,
 ) -> Vec<ChangeRequest<'a>> {
     let operations = input.history.operations.iter();
-    let mut all = Vec::from_iter(operations.filter_map(|operation| of_operation(operation, kinds)));
+    let mut all: Vec<_> = operations
+        .filter_map(|operation| of_operation(operation, kinds))
+        .collect();
     let steps = Measurements::of(input.meta).step_facts.role_requests;
     all.extend(steps.into_iter().map(of_step));
     all.order_by_key(|request| request.start_ns);
@@ -108,7 +109,7 @@ pub(crate) fn changes<'a>(
 }
 
 /// Whether the harness itself declined the operation, so that the system was never asked.
-fn was_never_asked(operation: &Operation) -> bool {
+fn was_never_sent(operation: &Operation) -> bool {
     let kind = operation.error.as_ref().map_or("", |error| &error.kind);
     let is_declined = matches!(
         NoAnswer::from_word(kind),
@@ -119,7 +120,7 @@ fn was_never_asked(operation: &Operation) -> bool {
 
 fn of_operation<'a>(operation: &'a Operation, kinds: &OperationKinds) -> Option<ChangeRequest<'a>> {
     if !kinds.changes_cluster(&operation.f)
-        || was_never_asked(operation)
+        || was_never_sent(operation)
         || wrong::must_not_disturb(operation)
     {
         return None;

@@ -1,7 +1,8 @@
 //! Judges the start of each member's daemon after a kill, a stop or a restart.
 //!
-//! A daemon must keep running whichever other members are up, since an operator starts them in any order. It must
-//! serve only once all of them run. The views show that: each of its sources that answered before answers again.
+//! A daemon must keep running whichever other members are up, since an operator starts them in any order. It need not
+//! serve until all members run. It counts as serving when each of its sources that answered before the start answers
+//! again in the views.
 
 use std::collections::BTreeMap;
 
@@ -16,27 +17,28 @@ use harness_core::{
 
 use super::{
     Breach, RunFacts, Tally,
-    conditions::{Hindrance, restarts_daemon},
+    conditions::{SkipReason, restarts_daemon},
 };
 use crate::words::{self, seconds};
 
-/// A start, and the time until the harness next acted on that node.
+/// The start of a daemon on one node.
 struct DaemonStart<'a> {
     node: &'a NodeMeta,
     asked_ns: u64,
     running_ns: u64,
-    left_alone_until_ns: u64,
+    /// When the harness next injected a fault on this node, or `u64::MAX`.
+    next_fault_ns: u64,
 }
 
 pub(super) fn judge(run: &RunFacts<'_>, tally: &mut Tally) {
     for start in starts(run) {
         let until_ns = start.running_ns.saturating_add(run.bound_ns());
-        let until_ns = until_ns.min(start.left_alone_until_ns);
-        let mut hindrances = run
+        let until_ns = until_ns.min(start.next_fault_ns);
+        let mut reasons = run
             .conditions
-            .hindrances(start.asked_ns, start.running_ns, None);
+            .skip_reasons(start.asked_ns, start.running_ns, None);
         let members = run.conditions.members(until_ns);
-        if hindrances.any(excuses_exit) || !members.contains(&&*start.node.name) {
+        if reasons.any(excuses_exit) || !members.contains(&&*start.node.name) {
             continue;
         }
         tally.starts += 1;
@@ -48,35 +50,44 @@ pub(super) fn judge(run: &RunFacts<'_>, tally: &mut Tally) {
     }
 }
 
-/// Whether the daemon's files or its membership may be other than it left them.
-fn excuses_exit(hindrance: Hindrance) -> bool {
-    use Hindrance::{Damage, InDoubt, MixedReleases, OtherChange};
-    matches!(hindrance, Damage | InDoubt | MixedReleases | OtherChange)
+/// Whether the daemon's files or its membership may have changed since it last ran.
+fn excuses_exit(reason: SkipReason) -> bool {
+    use SkipReason::{IndeterminateChange, MixedReleases, OtherChange, PossibleDamage};
+    matches!(
+        reason,
+        PossibleDamage | IndeterminateChange | MixedReleases | OtherChange
+    )
 }
 
 fn starts<'a>(run: &RunFacts<'a>) -> Vec<DaemonStart<'a>> {
-    let (faults, mut starts) = (run.input.faults, Vec::new());
+    let faults = run.input.faults;
+    let mut starts = Vec::new();
     for fault in faults.iter().filter(|fault| restarts_daemon(fault)) {
         let (Some(heal_ns), Some(running_ns)) = (fault.heal_asked_ns, fault.healed_ns) else {
             continue;
         };
         let nodes = run.input.meta.nodes.iter();
         for node in nodes.filter(|node| fault.nodes.contains(&node.name)) {
-            // A node that is still held by another such fault is not started yet.
+            // The heal does not start a node that another fault still keeps down.
             if run.conditions.down_nodes(running_ns).contains(&&*node.name) {
                 continue;
             }
-            let own = faults.iter().filter(|it| it.nodes.contains(&node.name));
-            let later = own.filter_map(|it| it.asked_ns).filter(|ns| *ns > heal_ns);
+            let on_node = faults
+                .iter()
+                .filter(|other| other.nodes.contains(&node.name));
+            let later = on_node
+                .filter_map(|other| other.asked_ns)
+                .filter(|asked_ns| *asked_ns > heal_ns);
             starts.push(DaemonStart {
                 node,
                 // A restart starts its daemon as a part of the fault, and not at the heal.
-                asked_ns: match fault.keeps_node_down {
-                    true => heal_ns,
-                    false => fault.asked_ns.unwrap_or(heal_ns),
+                asked_ns: if fault.keeps_node_down {
+                    heal_ns
+                } else {
+                    fault.asked_ns.unwrap_or(heal_ns)
                 },
                 running_ns,
-                left_alone_until_ns: later.min().unwrap_or(u64::MAX),
+                next_fault_ns: later.min().unwrap_or(u64::MAX),
             });
         }
     }
@@ -90,8 +101,8 @@ fn early_exit<'a>(
     until_ns: u64,
 ) -> Option<(u64, &'a ProcessExit)> {
     let zero_ns = run.input.meta.started_on(start.node);
-    let own = start.node.exits.iter().filter(|exit| !exit.expected);
-    let mut timed = own.map(|exit| (exit.wall_ns.saturating_sub(zero_ns), exit));
+    let unexpected = start.node.exits.iter().filter(|exit| !exit.expected);
+    let mut timed = unexpected.map(|exit| (exit.wall_ns.saturating_sub(zero_ns), exit));
     timed.find(|(exit_ns, _)| (start.asked_ns..until_ns).contains(exit_ns))
 }
 
@@ -101,8 +112,8 @@ fn exit_breach(
     exit_ns: u64,
     exit: &ProcessExit,
 ) -> Option<Breach> {
-    let mut hindrances = run.conditions.hindrances(start.asked_ns, exit_ns, None);
-    if hindrances.any(excuses_exit) {
+    let mut reasons = run.conditions.skip_reasons(start.asked_ns, exit_ns, None);
+    if reasons.any(excuses_exit) {
         return None;
     }
     let name = &start.node.name;
@@ -112,9 +123,10 @@ fn exit_breach(
     };
     let mut down = run.conditions.down_members(start.running_ns);
     down.retain(|member| member != name);
-    let others = match down.is_empty() {
-        true => String::new(),
-        false => format!(" Still down at its start: {}.", down.join(", ")),
+    let others = if down.is_empty() {
+        String::new()
+    } else {
+        format!(" Still down at its start: {}.", down.join(", "))
     };
     let story = format!(
         "{name} was started at {} on the files that it had left, and {how} {} later.{others}",
@@ -128,10 +140,10 @@ fn exit_breach(
 
 fn unready_breach(run: &RunFacts<'_>, start: &DaemonStart<'_>) -> Option<Breach> {
     let name = start.node.name.as_str();
-    let silent = silent_copies(run, start);
-    let last = silent.into_iter().find(|last| {
-        // The time begins when the cluster has recovered from this start, and from those of the other members.
-        let Some(from_ns) = run.conditions.calm_since_ns(last.end_ns) else {
+    let refused = refused_views(run, start);
+    let last = refused.into_iter().find(|last| {
+        // The bound counts from when the cluster has recovered from this start, and from those of the other members.
+        let Some(from_ns) = run.conditions.undisrupted_since_ns(last.end_ns) else {
             return false;
         };
         let from_ns = from_ns.max(start.running_ns).min(last.start_ns);
@@ -154,21 +166,20 @@ fn unready_breach(run: &RunFacts<'_>, start: &DaemonStart<'_>) -> Option<Breach>
     Some(breach(start, "does not become ready", witness, last.end_ns))
 }
 
-/// The refused readings of the node's copies since the start, of each copy up to its first answer. A copy that never
-/// answered before the start is left out.
-fn silent_copies<'a>(run: &RunFacts<'a>, start: &DaemonStart<'_>) -> Vec<&'a View> {
-    let (mut is_awaited, mut failed) = (BTreeMap::new(), Vec::new());
-    let own = run.input.views.iter();
-    for view in own.filter(|view| *view.node == *start.node.name && !view.is_history()) {
-        let (copy, has_answered) = (
-            (view.source, view.label.as_deref()),
-            view.members().is_some(),
-        );
+/// The views that the node refused after its start, up to the first answer of each copy of the membership. A copy is
+/// identified by its source and label. A copy that never answered before the start is left out.
+fn refused_views<'a>(run: &RunFacts<'a>, start: &DaemonStart<'_>) -> Vec<&'a View> {
+    let mut is_awaited = BTreeMap::new();
+    let mut failed = Vec::new();
+    let views = run.input.views.iter();
+    for view in views.filter(|view| *view.node == *start.node.name && !view.is_history()) {
+        let copy = (view.source, view.label.as_deref());
+        let has_answered = view.members().is_some();
         if view.start_ns < start.running_ns {
             *is_awaited.entry(copy).or_default() |= has_answered;
         } else if has_answered {
             is_awaited.insert(copy, false);
-        } else if view.end_ns < start.left_alone_until_ns && is_awaited.get(&copy) == Some(&true) {
+        } else if view.end_ns < start.next_fault_ns && is_awaited.get(&copy) == Some(&true) {
             failed.push(view);
         }
     }

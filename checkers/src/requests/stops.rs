@@ -15,7 +15,7 @@ use harness_core::{
 
 use super::{
     Breach, RunFacts, Tally,
-    conditions::{Hindrance, ends_daemon},
+    conditions::{SkipReason, ends_daemon},
 };
 use crate::{
     service::MS,
@@ -37,11 +37,11 @@ pub(super) fn judge(run: &RunFacts<'_>, tally: &mut Tally) {
     let stops = faults.filter(|fault| Effects::of(&fault.kind).has(Effect::StopsProcess));
     for fault in stops.filter(|fault| fault.observed_ns.is_none()) {
         let nodes = run.input.meta.nodes.iter();
-        let own = nodes.filter(|node| fault.nodes.contains(&node.name));
-        for stop in own.filter_map(|node| hung_stop(run, fault, node)) {
+        let targets = nodes.filter(|node| fault.nodes.contains(&node.name));
+        for stop in targets.filter_map(|node| hung_stop(run, fault, node)) {
             match bound_ns(run, &stop) {
                 Ok(bound_ns) => tally.breaches.extend(breach(run, &stop, bound_ns)),
-                Err(hindrance) => tally.leave_out(hindrance),
+                Err(reason) => tally.skip(reason),
             }
         }
     }
@@ -66,33 +66,44 @@ fn hung_stop<'a>(
 }
 
 /// The time that the stop was allowed, or why it is not judged.
-fn bound_ns(run: &RunFacts<'_>, stop: &HungStop<'_>) -> Result<u64, Hindrance> {
+fn bound_ns(run: &RunFacts<'_>, stop: &HungStop<'_>) -> Result<u64, SkipReason> {
     let conditions = &run.conditions;
     if !conditions.members(stop.asked_ns).contains(&stop.node) {
-        return Err(Hindrance::NotValid);
+        return Err(SkipReason::NotValid);
     }
-    // The stop is itself a fault, so the other faults are looked at one by one.
-    let mut hindrances = conditions.hindrances(stop.asked_ns, stop.killed_ns, None);
-    if let Some(hindrance) = hindrances.find(|hindrance| *hindrance != Hindrance::Fault) {
-        return Err(hindrance);
+    // The stop is itself a fault, so `SkipReason::Fault` always applies. The other faults are checked separately below.
+    let mut reasons = conditions.skip_reasons(stop.asked_ns, stop.killed_ns, None);
+    if let Some(reason) = reasons.find(|reason| *reason != SkipReason::Fault) {
+        return Err(reason);
     }
-    let beside = Vec::from_iter(run.input.faults.iter().filter(|other| {
-        let has_begun = other.asked_ns.is_some_and(|ns| ns <= stop.killed_ns);
-        let lasts = other.healed_ns.is_none_or(|ns| ns >= stop.asked_ns);
-        has_begun && lasts && !std::ptr::eq(*other, stop.fault)
-    }));
-    let only_ends_others =
-        |other: &&FaultRecord| ends_daemon(other) && other.nodes.iter().all(|it| it != stop.node);
-    if !beside.iter().all(only_ends_others) {
-        return Err(Hindrance::Fault);
+    let concurrent = concurrent_faults(run, stop);
+    let only_ends_others = |other: &&FaultRecord| {
+        ends_daemon(other) && other.nodes.iter().all(|node| node != stop.node)
+    };
+    if !concurrent.iter().all(only_ends_others) {
+        return Err(SkipReason::Fault);
     }
     let before_ns = stop.fault.intended_ns.saturating_sub(1);
-    let is_alone = beside.is_empty() && stop.fault.nodes.len() == 1;
-    if is_alone && conditions.calm_since_ns(before_ns).is_some() {
+    let is_alone = concurrent.is_empty() && stop.fault.nodes.len() == 1;
+    if is_alone && conditions.undisrupted_since_ns(before_ns).is_some() {
         return Ok(run.bound_ns());
     }
     let bound_ms = run.rules.stop_without_quorum_ms;
-    Ok(bound_ms.ok_or(Hindrance::MemberDown)?.saturating_mul(MS))
+    Ok(bound_ms.ok_or(SkipReason::MemberDown)?.saturating_mul(MS))
+}
+
+/// The other faults that were in force between the request to stop and the kill.
+fn concurrent_faults<'a>(run: &RunFacts<'a>, stop: &HungStop<'_>) -> Vec<&'a FaultRecord> {
+    let is_concurrent = |other: &&FaultRecord| {
+        let has_begun = other
+            .asked_ns
+            .is_some_and(|asked_ns| asked_ns <= stop.killed_ns);
+        let is_unhealed = other
+            .healed_ns
+            .is_none_or(|healed_ns| healed_ns >= stop.asked_ns);
+        has_begun && is_unhealed && !std::ptr::eq(*other, stop.fault)
+    };
+    run.input.faults.iter().filter(is_concurrent).collect()
 }
 
 fn breach(run: &RunFacts<'_>, stop: &HungStop<'_>, bound_ns: u64) -> Option<Breach> {
@@ -103,9 +114,10 @@ fn breach(run: &RunFacts<'_>, stop: &HungStop<'_>, bound_ns: u64) -> Option<Brea
     }
     let mut down = run.conditions.down_members(asked_ns);
     down.retain(|member| *member != name);
-    let others = match down.is_empty() {
-        true => String::new(),
-        false => format!(" Down at that time: {}.", down.join(", ")),
+    let others = if down.is_empty() {
+        String::new()
+    } else {
+        format!(" Down at that time: {}.", down.join(", "))
     };
     let story = format!(
         "{name} was asked to stop at {}, and still ran {} later, when the harness killed it. The bound is {}.{others}",

@@ -1,4 +1,4 @@
-//! Which members had a vote, as far as the run read that.
+//! Lists which members had a vote over time, according to the readings that the run took.
 
 use std::{collections::BTreeMap, sync::Arc};
 
@@ -9,8 +9,11 @@ use harness_core::{
     view::{Role, Source},
 };
 
-/// When a reading began, and the voters that it showed.
-type VoterReading = (u64, Vec<String>);
+#[derive(PartialEq, Eq, PartialOrd, Ord)]
+struct VoterReading {
+    start_ns: u64,
+    voters: Vec<String>,
+}
 
 /// The readings in the order of time, by the node that gave them. `None` stands for the run's own question to the
 /// leader, which is the only source in a run without views.
@@ -19,7 +22,14 @@ pub(super) struct VoterReadings(BTreeMap<Option<Arc<str>>, Vec<VoterReading>>);
 impl VoterReadings {
     pub fn of(input: &CheckInput<'_>, observed: &Observed) -> Self {
         let roster = Roster::of_run(input.meta, &[], &[], input.views);
-        let mut by_node = BTreeMap::from([(None, observed.voters.clone())]);
+        let of_leader = observed
+            .voters
+            .iter()
+            .map(|(start_ns, voters)| VoterReading {
+                start_ns: *start_ns,
+                voters: voters.clone(),
+            });
+        let mut by_node = BTreeMap::from([(None, of_leader.collect())]);
         for view in input.views {
             if view.source != Source::Raft || view.is_history() {
                 continue;
@@ -27,13 +37,18 @@ impl VoterReadings {
             let Some(members) = view.members() else {
                 continue;
             };
-            let voters = members.iter().filter(|it| it.role == Some(Role::Voter));
+            let voters = members
+                .iter()
+                .filter(|member| member.role == Some(Role::Voter));
             // A voter that is no node of the lab cannot be running.
             let names =
                 voters.map(|voter| roster.known(voter).map(|id| roster.name(id).to_owned()));
             if let Some(names) = names.collect() {
                 let readings: &mut Vec<_> = by_node.entry(Some(view.node.clone())).or_default();
-                readings.push((view.start_ns, names));
+                readings.push(VoterReading {
+                    start_ns: view.start_ns,
+                    voters: names,
+                });
             }
         }
         for readings in by_node.values_mut() {
@@ -42,13 +57,15 @@ impl VoterReadings {
         Self(by_node)
     }
 
-    /// The last reading in this time of each node that counts itself as a voter, except `down`. The view of another
-    /// node may be old, because a spare gets no log.
+    /// The last reading in this time of each node that counts itself as a voter, except `down`. The view of a node without
+    /// a vote may be outdated, because a spare gets no log.
     pub fn latest(&self, from_ns: u64, until_ns: u64, down: &str) -> Vec<&[String]> {
         let mut latest = Vec::new();
         for (node, readings) in &self.0 {
-            let earlier = &readings[..readings.partition_point(|(at_ns, _)| *at_ns <= until_ns)];
-            let Some((_, voters)) = earlier.last().filter(|(at_ns, _)| *at_ns >= from_ns) else {
+            let earlier =
+                &readings[..readings.partition_point(|reading| reading.start_ns <= until_ns)];
+            let last = earlier.last().filter(|reading| reading.start_ns >= from_ns);
+            let Some(VoterReading { voters, .. }) = last else {
                 continue;
             };
             let votes = |node: &str| node != down && voters.iter().any(|voter| voter == node);

@@ -1,4 +1,13 @@
-//! Goes through the events of a run, and collects what is wrong with each object.
+//! Replays the events of a run, and collects the anomalies of each object.
+//!
+//! Requests, membership changes and faults update the expected state of the objects. Listings, audits and uses are
+//! compared with that state. An anomaly then becomes one of three things:
+//!
+//! | anomaly | becomes |
+//! | --- | --- |
+//! | a harmless remnant of an interrupted request | a warning |
+//! | a change that a `shell` step may have requested | a note, which makes an otherwise valid run unknown |
+//! | any other | a finding, which makes the run invalid |
 
 mod result;
 
@@ -17,52 +26,74 @@ use harness_core::{
 };
 
 use super::{
-    damage::{Comparison, Damage, Inspection},
-    events::{Happening, HoldingsEvent},
+    comparison::{Anomaly, AnomalyKind, Comparison, Inspection},
+    events::{EventKind, HoldingsEvent},
     expected::{Expectations, ExpectedObject, ObjectId, changed_object},
+    finding::{Evidence, HoldingsFinding, describe_failed_use, describe_sources},
     receivers::Receivers,
-    story::{self, HoldingsFinding},
 };
 use crate::words::end_ns;
 
-/// An audit or a listing, with its operation.
-type Reading<'a> = (&'a Audit, &'a Operation);
+/// An audit or a listing, with the operation that returned it.
+#[derive(Clone, Copy)]
+struct Observation<'a> {
+    audit: &'a Audit,
+    operation: &'a Operation,
+    /// An audit reads all sources. A listing reads only the API of one member.
+    has_all_sources: bool,
+}
 
-/// The state of the checker while it goes through the events.
+impl<'a> Observation<'a> {
+    fn evidence(self, id: &ObjectId) -> Evidence<'a> {
+        Evidence {
+            operation: self.operation,
+            description: describe_sources(id, self.audit),
+        }
+    }
+}
+
+/// An anomaly that is not judged, because a `shell` step may have requested the change.
+struct ShellChange<'a> {
+    finding: HoldingsFinding<'a>,
+    step_start_ns: u64,
+}
+
+/// The state of the checker while it replays the events.
 pub(super) struct Review<'a> {
     input: CheckInput<'a>,
     kinds: OperationKinds,
     events: &'a [HoldingsEvent<'a>],
     receivers: Receivers<'a>,
     expected: Expectations<'a>,
-    /// The first finding of each damage of each object.
-    findings: BTreeMap<(ObjectId, Damage), HoldingsFinding<'a>>,
-    /// The first trace of an interrupted request on each object.
+    /// The first finding for each object and kind of anomaly.
+    findings: BTreeMap<(ObjectId, AnomalyKind), HoldingsFinding<'a>>,
+    /// For each object, the first harmless remnant of an interrupted request.
     warnings: BTreeMap<ObjectId, HoldingsFinding<'a>>,
-    /// The first change of each object that a `shell` step may have asked for, with the start of that step.
-    shell_changes: BTreeMap<ObjectId, (HoldingsFinding<'a>, u64)>,
-    last_audit: Option<Reading<'a>>,
+    /// For each object, the first change that a `shell` step may have requested.
+    shell_changes: BTreeMap<ObjectId, ShellChange<'a>>,
+    last_audit: Option<Observation<'a>>,
+    /// The results of using each object through each member after the heal.
     uses: Option<&'a Audit>,
     /// The repairs that neither succeeded nor got an error from the product.
-    unanswered: Vec<&'a Operation>,
+    unanswered_repairs: Vec<&'a Operation>,
 }
 
-/// What is wrong with one object in one reading.
+/// The anomalies of one object in one observation, divided by whether a `shell` step could excuse them.
 #[derive(Default)]
-struct Damages {
-    /// No request of a user could explain these.
-    certain: Vec<(Damage, String)>,
-    /// A request that the history lacks could explain these.
-    requestable: Vec<(Damage, String)>,
+struct Anomalies {
+    /// No request could cause these in a correct product. An example is a folder without its files.
+    definite: Vec<Anomaly>,
+    /// A request that is missing from the history could cause these. An example is an unexpected name.
+    excusable: Vec<Anomaly>,
 }
 
-impl Damages {
-    fn add_certain(&mut self, inspection: Inspection) {
-        self.certain.extend(inspection.err());
+impl Anomalies {
+    fn add_definite(&mut self, inspection: Inspection) {
+        self.definite.extend(inspection.err());
     }
 
-    fn add_requestable(&mut self, inspection: Inspection) {
-        self.requestable.extend(inspection.err());
+    fn add_excusable(&mut self, inspection: Inspection) {
+        self.excusable.extend(inspection.err());
     }
 }
 
@@ -83,140 +114,149 @@ impl<'a> Review<'a> {
             shell_changes: BTreeMap::new(),
             last_audit: None,
             uses: None,
-            unanswered: Vec::new(),
+            unanswered_repairs: Vec::new(),
         }
     }
 
-    pub fn follow(&mut self, event: &'a HoldingsEvent<'a>) {
+    /// Applies or judges one event. The caller passes the events in the order in which they ended.
+    pub fn replay(&mut self, event: &'a HoldingsEvent<'a>) {
         let mut cause = None;
-        match &event.what {
-            Happening::Request(request, operation) => {
+        match &event.kind {
+            EventKind::Request(request, operation) => {
                 cause = Some(*operation);
                 self.judge_repair(request, operation);
-                match operation.outcome == Outcome::Ok && self.overlaps_procedure(operation) {
-                    true => self.expected.apply_overlapping(request, operation),
-                    false => self.expected.apply(request, operation),
+                if operation.outcome == Outcome::Ok && self.overlaps_procedure(operation) {
+                    self.expected.apply_overlapping(request, operation);
+                } else {
+                    self.expected.apply(request, operation);
                 }
                 self.repeat_concurrent_losses(event);
             }
-            Happening::Removal(member, operation) => {
+            EventKind::Removal(member, operation) => {
                 cause = Some(*operation);
-                self.expected.empty(member, operation);
+                self.expected.apply_removal(member, operation);
             }
-            Happening::Join(member) => self.expected.admit(member),
-            Happening::Shell => self.expected.allow_shell_step(event.start_ns),
-            Happening::Loss(member) => self.expected.lose(member),
-            Happening::Disturbance(member) => self.expected.disturb(member),
-            Happening::Listing(listing, operation) => self.judge_listing(listing, operation),
-            Happening::Audit(audit, operation) => self.judge_audit(audit, operation),
-            Happening::Use(uses, operation) => self.judge_uses(uses, operation),
+            EventKind::Join(member) => self.expected.apply_join(member),
+            EventKind::ShellStep => self.expected.apply_shell_step(event.start_ns),
+            EventKind::DiskLoss(member) => self.expected.apply_disk_loss(member),
+            EventKind::Disturbance(member) => self.expected.apply_disturbance(member),
+            EventKind::Listing(listing, operation) => self.judge_listing(listing, operation),
+            EventKind::Audit(audit, operation) => self.judge_audit(audit, operation),
+            EventKind::Use(uses, operation) => self.judge_uses(uses, operation),
         }
-        for ((kind, _), object) in &mut self.expected.objects {
-            if *kind == ObjectKind::Instance {
+        for (id, object) in &mut self.expected.objects {
+            if id.kind == ObjectKind::Instance {
                 object.record_stage(event.end_ns, cause);
             }
         }
     }
 
-    /// Whether this is a procedure, and another that may have had an effect ran at the same time. Other requests overlap
-    /// an evacuation only in the history, while one of them waits for its turn.
+    /// Whether the operation is a procedure that overlapped another procedure which may have taken effect.
+    ///
+    /// Only procedures really run concurrently. Any other request can overlap an evacuation in the history, but the
+    /// client then holds one of the two back until the other has ended.
     fn overlaps_procedure(&self, operation: &Operation) -> bool {
-        let is_procedure = |it: &Operation| self.kinds.changes(&it.f, ClusterChange::Holdings);
-        let is_other_procedure = |happening: &Happening<'_>| match happening {
-            Happening::Request(_, other) => {
+        let is_procedure =
+            |candidate: &Operation| self.kinds.changes(&candidate.f, ClusterChange::Holdings);
+        let is_other_procedure = |event: &EventKind<'_>| match event {
+            EventKind::Request(_, other) => {
                 let may_have_effect = other.outcome != Outcome::Fail;
                 other.index != operation.index && may_have_effect && is_procedure(other)
             }
             _ => false,
         };
-        let mut during = self.during(operation.invoked_ns, end_ns(operation));
+        let mut during = self.events_during(operation.invoked_ns, end_ns(operation));
         is_procedure(operation) && during.any(is_other_procedure)
     }
 
     /// The events that overlap this time.
-    fn during(
+    fn events_during(
         &self,
         start_ns: u64,
         end_ns: u64,
-    ) -> impl Iterator<Item = &'a Happening<'a>> + use<'a> {
+    ) -> impl Iterator<Item = &'a EventKind<'a>> + use<'a> {
         let events: &'a [HoldingsEvent<'a>] = self.events;
-        let later = &events[events.partition_point(|it| it.end_ns < start_ns)..];
+        let later = &events[events.partition_point(|event| event.end_ns < start_ns)..];
         later
             .iter()
-            .filter(move |it| it.start_ns <= end_ns)
-            .map(|it| &it.what)
+            .filter(move |event| event.start_ns <= end_ns)
+            .map(|event| &event.kind)
     }
 
-    /// A request may have put its object on a member just before that member was lost.
+    /// Applies again each disk loss that overlaps the request, because the request may have put its object on the
+    /// member just before the loss.
     fn repeat_concurrent_losses(&mut self, request: &HoldingsEvent<'_>) {
-        for other in self.during(request.start_ns, request.end_ns) {
-            if let Happening::Loss(member) = other {
-                self.expected.lose(member);
+        for other in self.events_during(request.start_ns, request.end_ns) {
+            if let EventKind::DiskLoss(member) = other {
+                self.expected.apply_disk_loss(member);
             }
         }
     }
 
-    fn finding(&self, id: &ObjectId, damage: Damage, expectation: String) -> HoldingsFinding<'a> {
+    /// Returns a finding that names the object's requests, and has no evidence yet.
+    fn new_finding(&self, id: &ObjectId, anomaly: Anomaly) -> HoldingsFinding<'a> {
         let object = self.expected.objects.get(id);
-        let of_member = || self.expected.interrupted.get(&id.1).copied();
+        let of_member = || self.expected.interrupted.get(&id.name).copied();
         HoldingsFinding {
             id: id.clone(),
-            damage,
-            expectation,
+            anomaly: anomaly.kind,
+            expectation: anomaly.expectation,
             acknowledged: object.and_then(|object| object.acknowledged),
             interrupted: object.map_or_else(of_member, |object| object.interrupted),
-            reading: None,
-            refused: None,
+            evidence: None,
+            failed_repair: None,
             clue: None,
         }
     }
 
+    /// Records a repair that ended with an error. It ignores all other requests.
     fn judge_repair(&mut self, request: &Request, operation: &'a Operation) {
         let error = operation.error.as_ref().filter(|_| request.is_repair);
         match error.map(|error| error.kind.as_str()) {
             None => return,
             Some(REFUSED | FAILED) => {}
-            // The client did not send it.
+            // The client did not send the repair.
             Some(kind)
                 if [NoAnswer::NotAllowed.as_str(), Refusal::NotFound.as_str()].contains(&kind) =>
             {
                 return;
             }
-            Some(_) => return self.unanswered.push(operation),
+            Some(_) => return self.unanswered_repairs.push(operation),
         }
         let id = changed_object(request);
-        // Damage that was found before explains the refusal.
+        // If the object already has an anomaly that explains the failure, the repair is added to that finding.
         let mut earlier = self.findings.values_mut();
-        if let Some(cause) = earlier.find(|it| it.id == id && !it.damage.is_about_place()) {
-            cause.refused.get_or_insert(operation);
+        if let Some(cause) =
+            earlier.find(|finding| finding.id == id && !finding.anomaly.is_about_placement())
+        {
+            cause.failed_repair.get_or_insert(operation);
             return;
         }
-        let mut finding = self.finding(&id, Damage::Blocked, String::new());
-        finding.refused = Some(operation);
-        match (self.last_audit, id.0) {
-            (Some((audit, _)), ObjectKind::Member) => {
-                let is_alone = self.has_instance_alone_in_group(&id.1, audit);
+        let mut finding = self.new_finding(&id, Anomaly::new(AnomalyKind::Blocked, ""));
+        finding.failed_repair = Some(operation);
+        if let Some(observation) = self.last_audit {
+            if id.kind == ObjectKind::Member {
+                let is_alone = self.has_instance_alone_in_group(&id.name, observation.audit);
                 finding.clue = is_alone.then_some(Clue::AloneInGroup);
+            } else {
+                finding.evidence = Some(observation.evidence(&id));
             }
-            (Some((audit, reading)), _) => {
-                finding.reading = Some((reading, story::describe_sources(&id, audit)));
-            }
-            (None, _) => {}
         }
-        self.findings.insert((id, Damage::Blocked), finding);
+        self.findings.insert((id, AnomalyKind::Blocked), finding);
     }
 
+    /// Whether the member holds an instance whose cluster group has no other online member to move it to.
     fn has_instance_alone_in_group(&self, member: &str, audit: &Audit) -> bool {
         self.expected.objects.iter().any(|(id, expected)| {
-            let compared = Comparison {
+            let comparison = Comparison {
                 id,
                 expected,
                 audit,
             };
-            compared.listed().into_iter().any(|entry| {
+            comparison.listed().into_iter().any(|entry| {
                 entry.member.as_deref() == Some(member)
-                    && compared.group_of(entry).is_some()
-                    && compared.receivers(entry).next().is_none()
+                    && comparison.group_of(entry).is_some()
+                    && comparison.receivers(entry).next().is_none()
             })
         })
     }
@@ -224,147 +264,171 @@ impl<'a> Review<'a> {
     /// A listing is taken during the load, so it says nothing about an object that a request was changing.
     fn judge_listing(&mut self, listing: &'a Audit, operation: &'a Operation) {
         let mut changing = BTreeSet::new();
-        for other in self.during(operation.invoked_ns, end_ns(operation)) {
+        for other in self.events_during(operation.invoked_ns, end_ns(operation)) {
             match other {
-                Happening::Request(_, other) if other.index == operation.index => {}
-                Happening::Request(request, _) if request.kind != ObjectKind::Member => {
+                EventKind::Request(_, other) if other.index == operation.index => {}
+                EventKind::Request(request, _) if request.kind != ObjectKind::Member => {
                     changing.extend([request.object.as_str(), identity(request.given_name())]);
                 }
-                Happening::Request(..)
-                | Happening::Removal(..)
-                | Happening::Loss(_)
-                | Happening::Shell => return,
+                EventKind::Request(..)
+                | EventKind::Removal(..)
+                | EventKind::DiskLoss(_)
+                | EventKind::ShellStep => return,
                 _ => {}
             }
         }
-        let is_judged = |((kind, name), object): &(&ObjectId, &ExpectedObject<'_>)| {
-            *kind == ObjectKind::Instance
+        let is_judged = |id: &ObjectId, object: &ExpectedObject<'_>| {
+            id.kind == ObjectKind::Instance
                 && object.interrupted.is_none()
-                && !changing.contains(name.as_str())
+                && !changing.contains(id.name.as_str())
         };
-        let judged = self.expected.objects.iter().filter(is_judged);
-        for id in Vec::from_iter(judged.map(|(id, _)| id.clone())) {
-            self.judge_object(&id, (listing, operation), false);
+        let objects = self.expected.objects.iter();
+        let judged: Vec<_> = objects
+            .filter(|(id, object)| is_judged(id, object))
+            .map(|(id, _)| id.clone())
+            .collect();
+        let observation = Observation {
+            audit: listing,
+            operation,
+            has_all_sources: false,
+        };
+        for id in judged {
+            self.judge_object(&id, observation);
         }
     }
 
     fn judge_audit(&mut self, audit: &'a Audit, operation: &'a Operation) {
-        self.last_audit = Some((audit, operation));
-        for id in Vec::from_iter(self.expected.objects.keys().cloned()) {
-            self.judge_object(&id, (audit, operation), true);
+        let observation = Observation {
+            audit,
+            operation,
+            has_all_sources: true,
+        };
+        self.last_audit = Some(observation);
+        let ids: Vec<_> = self.expected.objects.keys().cloned().collect();
+        for id in ids {
+            self.judge_object(&id, observation);
         }
     }
 
-    fn judge_object(&mut self, id: &ObjectId, reading: Reading<'a>, has_all_sources: bool) {
-        let (audit, operation) = reading;
+    /// Records the object's anomalies, and then narrows its expected state to what the observation has confirmed.
+    fn judge_object(&mut self, id: &ObjectId, observation: Observation<'a>) {
+        let audit = observation.audit;
         let expected = &self.expected.objects[id];
-        let compared = Comparison {
+        let comparison = Comparison {
             id,
             expected,
             audit,
         };
-        let listed = compared.listed();
+        let listed = comparison.listed();
         if audit.listed().is_none() || (expected.may_be_lost && !has_survived(expected, &listed)) {
             return;
         }
         let member = listed.first().and_then(|entry| entry.member.clone());
-        let damages = self.inspect(&compared, operation, has_all_sources);
-        let is_as_requested = damages.requestable.is_empty();
-        let is_whole = damages.certain.is_empty();
-        self.record(id, damages, reading);
+        let anomalies = self.inspect(&comparison, observation);
+        let is_as_requested = anomalies.excusable.is_empty();
+        let is_intact = anomalies.definite.is_empty();
+        self.record(id, anomalies, observation);
         let Some(object) = self.expected.objects.get_mut(id) else {
             return;
         };
         object.may_be_lost = false;
-        if is_as_requested && is_whole && object.interrupted.is_none() && member.is_some() {
-            object.put_on(member.as_ref());
+        if is_as_requested && is_intact && object.interrupted.is_none() && member.is_some() {
+            object.expect_on(member.as_ref());
         }
-        if is_as_requested && has_all_sources && audit.is_complete() {
+        if is_as_requested && observation.has_all_sources && audit.is_complete() {
             object.shell_step_ns = None;
         }
     }
 
-    /// Where an object is says nothing about whether it is whole, so neither inspection ends the other.
-    fn inspect(
-        &self,
-        compared: &Comparison<'_>,
-        reading: &Operation,
-        has_all_sources: bool,
-    ) -> Damages {
-        let mut damages = Damages::default();
-        damages.add_certain(compared.inspect_existence());
-        if !damages.certain.is_empty() {
-            return damages;
+    /// Inspects both the placement and the storage of an object. They are independent, so an anomaly in one of them
+    /// must not hide an anomaly in the other.
+    fn inspect(&self, comparison: &Comparison<'_>, observation: Observation<'_>) -> Anomalies {
+        let mut anomalies = Anomalies::default();
+        anomalies.add_definite(comparison.inspect_existence());
+        if !anomalies.definite.is_empty() {
+            return anomalies;
         }
-        damages.add_requestable(compared.inspect_name_and_member());
-        damages.add_requestable(compared.inspect_group());
-        if compared.id.0 == ObjectKind::Instance {
-            self.inspect_evacuations(compared, reading, &mut damages);
+        anomalies.add_excusable(comparison.inspect_name_and_member());
+        anomalies.add_excusable(comparison.inspect_group());
+        if comparison.id.kind == ObjectKind::Instance {
+            self.inspect_evacuations(comparison, observation.operation, &mut anomalies);
         }
-        if has_all_sources {
-            let sources = compared.inspect_sources();
+        if observation.has_all_sources {
+            let sources = comparison.inspect_sources();
             if sources.is_ok() {
-                damages.add_requestable(compared.inspect_state());
+                anomalies.add_excusable(comparison.inspect_state());
             }
-            damages.add_certain(sources.and_then(|()| compared.inspect_leftovers()));
+            anomalies.add_definite(sources.and_then(|()| comparison.inspect_leftovers()));
         }
-        damages
+        anomalies
     }
 
     fn inspect_evacuations(
         &self,
-        compared: &Comparison<'_>,
-        reading: &Operation,
-        damages: &mut Damages,
+        comparison: &Comparison<'_>,
+        audit_operation: &Operation,
+        anomalies: &mut Anomalies,
     ) {
         let is_listed_as_evacuated = |member: &str| {
-            let listed = compared.audit.member(member);
+            let listed = comparison.audit.member(member);
             listed.is_some_and(|listed| listed.status == MemberStatus::Evacuated)
         };
         for (member, evacuation) in &self.expected.evacuated {
-            match is_listed_as_evacuated(member) {
-                true => damages.add_certain(compared.inspect_stopped_on(member)),
-                false => damages.add_requestable(compared.inspect_stopped_on(member)),
+            let stopped = comparison.inspect_stopped_on(member);
+            if is_listed_as_evacuated(member) {
+                anomalies.add_definite(stopped);
+            } else {
+                // A `shell` step may have restored the member.
+                anomalies.add_excusable(stopped);
             }
-            let was_available = |it: &str| self.receivers.was_available(it, evacuation, reading);
-            damages.add_requestable(compared.inspect_moved_off(member, was_available));
+            let was_available = |receiver: &str| {
+                self.receivers
+                    .was_available(receiver, evacuation, audit_operation)
+            };
+            anomalies.add_excusable(comparison.inspect_moved_off(member, was_available));
         }
-        // Whichever of its requests came last, the member must be what the product says.
-        for member in &self.expected.contested {
+        // The order of overlapping procedures is unknown. But if the product lists the member as evacuated, nothing
+        // may run on it.
+        for member in &self.expected.overlapped {
             if is_listed_as_evacuated(member) && !self.expected.interrupted.contains_key(member) {
-                damages.add_certain(compared.inspect_stopped_on(member));
+                anomalies.add_definite(comparison.inspect_stopped_on(member));
             }
         }
     }
 
-    fn record(&mut self, id: &ObjectId, mut damages: Damages, (audit, operation): Reading<'a>) {
+    /// Stores each anomaly as a finding, a warning or a change by a `shell` step.
+    fn record(&mut self, id: &ObjectId, mut anomalies: Anomalies, observation: Observation<'a>) {
         let expected = &self.expected.objects[id];
-        let with_reading = |(damage, expectation)| {
-            let mut finding = self.finding(id, damage, expectation);
-            finding.reading = Some((operation, story::describe_sources(id, audit)));
+        let to_finding = |anomaly| {
+            let mut finding = self.new_finding(id, anomaly);
+            finding.evidence = Some(observation.evidence(id));
             finding
         };
         let shell_step_ns = expected.shell_step_ns;
         if shell_step_ns.is_none() {
-            damages.certain.append(&mut damages.requestable);
+            anomalies.definite.append(&mut anomalies.excusable);
         }
-        // An object that was being created or deleted has nothing that its user could lose.
-        let is_harmless = |finding: &HoldingsFinding<'_>| match finding.damage {
-            Damage::LeftBehind => expected.interrupted.is_some(),
-            Damage::NoStorage => expected.exists.is_none(),
+        let is_harmless = |finding: &HoldingsFinding<'_>| match finding.anomaly {
+            AnomalyKind::LeftBehind => expected.interrupted.is_some(),
+            // An object that was being created or deleted has nothing that its user could lose.
+            AnomalyKind::NoStorage => expected.exists.is_none(),
             _ => false,
         };
-        let changed = damages.requestable.into_iter().next().map(with_reading);
-        let found = damages.certain.into_iter().map(with_reading);
+        let excused = anomalies.excusable.into_iter().next().map(to_finding);
+        let found = anomalies.definite.into_iter().map(to_finding);
         let (harmless, harmful): (Vec<_>, Vec<_>) = found.partition(is_harmless);
-        if let Some(change) = changed.zip(shell_step_ns) {
+        if let (Some(finding), Some(step_start_ns)) = (excused, shell_step_ns) {
+            let change = ShellChange {
+                finding,
+                step_start_ns,
+            };
             self.shell_changes.entry(id.clone()).or_insert(change);
         }
         for warning in harmless {
             self.warnings.entry(id.clone()).or_insert(warning);
         }
         for finding in harmful {
-            let key = (id.clone(), finding.damage);
+            let key = (id.clone(), finding.anomaly);
             self.findings.entry(key).or_insert(finding);
         }
     }
@@ -373,43 +437,49 @@ impl<'a> Review<'a> {
         self.uses = Some(uses);
         for reading in uses.of(HoldingsSource::Use) {
             for used in &reading.objects {
-                let id = (used.kind, identity(&used.name).to_owned());
+                let id = ObjectId::new(used.kind, identity(&used.name));
                 if let Some(error) = &used.read_error
                     && self.must_be_usable(&id, used, &reading.node)
                 {
-                    let expectation = "It must be ready for use.".to_owned();
-                    let mut finding = self.finding(&id, Damage::Unusable, expectation);
-                    let words = story::describe_failed_use(&reading.node, error);
-                    finding.reading = Some((operation, words));
-                    let key = (id, Damage::Unusable);
+                    let anomaly = Anomaly::new(AnomalyKind::Unusable, "It must be ready for use.");
+                    let mut finding = self.new_finding(&id, anomaly);
+                    let description = describe_failed_use(&reading.node, error);
+                    finding.evidence = Some(Evidence {
+                        operation,
+                        description,
+                    });
+                    let key = (id, AnomalyKind::Unusable);
                     self.findings.entry(key).or_insert(finding);
                 }
             }
         }
     }
 
-    /// It need not be if it may be half made or lost, or if a finding says already that its files are missing.
+    /// Whether a failed use of the object is a new anomaly. It is not if the object may be incomplete or lost, or if a
+    /// finding already reports its missing files.
     fn must_be_usable(&self, id: &ObjectId, used: &Sighting, node: &str) -> bool {
         let Some(expected) = self.expected.objects.get(id) else {
             return false;
         };
         let is_required = |name| expected.required_snapshots().any(|(own, _)| own == name);
-        let is_found = |damage: &Damage| self.findings.contains_key(&(id.clone(), *damage));
+        let is_found = |kind: &AnomalyKind| self.findings.contains_key(&(id.clone(), *kind));
         expected.exists == Some(true)
             && !expected.may_be_lost
-            && !(id.0 == ObjectKind::Image && expected.lost_with.contains(node))
+            && !(id.kind == ObjectKind::Image && expected.lost_with.contains(node))
             && used.snapshots.iter().all(is_required)
-            && ![Damage::NoStorage, Damage::ContentsLost]
+            && ![AnomalyKind::NoStorage, AnomalyKind::ContentsLost]
                 .iter()
                 .any(is_found)
     }
 }
 
-/// Whether an object that may have been lost with a member is listed on another, to which no half-done move has put it.
+/// Whether an object that may have been lost with a member is listed once, on a member that was not lost. After an
+/// interrupted request the entry proves nothing, because an unfinished move may have written it.
 fn has_survived(expected: &ExpectedObject<'_>, listed: &[&Sighting]) -> bool {
     let [entry] = listed else {
         return false;
     };
     let member = entry.member.as_ref();
-    expected.interrupted.is_none() && member.is_some_and(|it| !expected.lost_with.contains(it))
+    expected.interrupted.is_none()
+        && member.is_some_and(|member| !expected.lost_with.contains(member))
 }

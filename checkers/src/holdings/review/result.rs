@@ -8,19 +8,19 @@ use harness_core::{
     verdict::{CheckResult, Severity, Verdict, WITNESS_LIMIT},
 };
 
-use super::Review;
+use super::{Observation, Review};
 use crate::{
     holdings::{
         NAME,
-        damage::Damage,
-        events::{Happening, HoldingsEvent},
+        comparison::AnomalyKind,
+        events::{EventKind, HoldingsEvent},
         expected::ObjectId,
-        story::HoldingsFinding,
+        finding::HoldingsFinding,
     },
     words::{self, end_ns},
 };
 
-/// The instances whose lives a result keeps for the report, the damaged ones first.
+/// A result keeps the lives of this many instances for the report. Instances with a finding come first.
 const LIVES_LIMIT: usize = 40;
 
 impl<'a> Review<'a> {
@@ -28,12 +28,12 @@ impl<'a> Review<'a> {
         self.findings.values().find(|finding| finding.id == *id)
     }
 
-    /// What was left unjudged, so that the run cannot be called valid.
-    fn gap(&self) -> Option<String> {
-        let Some((audit, _)) = self.last_audit else {
+    /// Returns why the run cannot be called valid even without findings, if a part of it was not judged.
+    fn incomplete_reason(&self) -> Option<String> {
+        let Some(Observation { audit, .. }) = self.last_audit else {
             return Some("the holdings were not read after the heal".to_owned());
         };
-        if let Some(repair) = self.unanswered.first() {
+        if let Some(repair) = self.unanswered_repairs.first() {
             return Some(format!("the {} after the heal got no answer", repair.f));
         }
         let mut operations = self.input.history.operations.iter();
@@ -42,7 +42,9 @@ impl<'a> Review<'a> {
         }
         let uses = self.uses.iter().flat_map(|uses| &uses.readings);
         let mut readings = audit.readings.iter().chain(uses);
-        if let Some((reading, problem)) = readings.find_map(|it| Some((it, it.problem.as_ref()?))) {
+        if let Some((reading, problem)) =
+            readings.find_map(|reading| Some((reading, reading.problem.as_ref()?)))
+        {
             let (source, node) = (reading.source, &reading.node);
             let problem = words::excerpt(problem.as_bytes());
             return Some(format!(
@@ -57,41 +59,45 @@ impl<'a> Review<'a> {
             .filter(|(request, _)| !request.is_repair)
             .peekable();
         let has_requests = of_load.peek().is_some();
-        let were_all_refused = has_requests && of_load.all(|(_, it)| it.outcome == Outcome::Fail);
+        let were_all_refused =
+            has_requests && of_load.all(|(_, operation)| operation.outcome == Outcome::Fail);
         were_all_refused.then(|| "every request was refused, or could not be sent".to_owned())
     }
 
     fn requests(&self) -> impl Iterator<Item = (&'a Request, &'a Operation)> + use<'a> {
         let events: &'a [HoldingsEvent<'a>] = self.events;
-        events.iter().filter_map(|event| match &event.what {
-            Happening::Request(request, operation) => Some((request, *operation)),
+        events.iter().filter_map(|event| match &event.kind {
+            EventKind::Request(request, operation) => Some((request, *operation)),
             _ => None,
         })
     }
 
-    /// The instances at the end that the product has made by itself, or a scenario's shell step.
-    fn strays(&self) -> Vec<&'a str> {
-        let listed = self.last_audit.and_then(|(audit, _)| audit.listed());
-        let strays = listed.unwrap_or_default().iter().filter(|it| {
-            let id = (it.kind, identity(&it.name).to_owned());
-            it.kind == ObjectKind::Instance && !self.expected.objects.contains_key(&id)
+    /// The instances in the last audit that no request has named. The product or a `shell` step has created them.
+    fn unrequested_instances(&self) -> Vec<&'a str> {
+        let listed = self
+            .last_audit
+            .and_then(|observation| observation.audit.listed());
+        let unrequested = listed.unwrap_or_default().iter().filter(|entry| {
+            let id = ObjectId::new(entry.kind, identity(&entry.name));
+            entry.kind == ObjectKind::Instance && !self.expected.objects.contains_key(&id)
         });
-        Vec::from_iter(strays.map(|it| it.name.as_str()))
+        unrequested.map(|entry| entry.name.as_str()).collect()
     }
 
     fn lives(&self) -> Vec<InstanceLife> {
         let mut lives = Vec::new();
         for (id, object) in &self.expected.objects {
             let has_existed = object.acknowledged.is_some() || object.exists != Some(false);
-            if id.0 != ObjectKind::Instance || !has_existed {
+            if id.kind != ObjectKind::Instance || !has_existed {
                 continue;
             }
             let mut life = InstanceLife::default();
-            (life.name, life.stages) = (id.1.clone(), object.life.clone());
+            life.name = id.name.clone();
+            life.stages = object.life.clone();
             life.damage = self.first_finding(id).map(|finding| {
-                let reading = finding.reading.as_ref().map(|(operation, _)| *operation);
-                let at_ns = reading.or(finding.refused).map_or(0, end_ns);
-                (at_ns, finding.damage.kind_and_words().0.to_owned())
+                let observation = finding.evidence.as_ref().map(|evidence| evidence.operation);
+                let at_ns = observation.or(finding.failed_repair).map_or(0, end_ns);
+                (at_ns, finding.anomaly.witness_kind().to_owned())
             });
             lives.push(life);
         }
@@ -121,37 +127,48 @@ impl<'a> Review<'a> {
             let text = format!("{lost} may have been on a member that was lost, and went unjudged");
             result.note("not-judged", Severity::Info, text);
         }
+        self.add_warnings(&mut result);
+        self.add_findings(&mut result);
+        self.add_unjudged(&mut result);
+        result
+    }
+
+    fn add_warnings(&self, result: &mut CheckResult) {
         let faults = self.input.faults;
         for warning in self.warnings.values() {
             if self.first_finding(&warning.id).is_none() {
                 let text = format!("{} {}", warning.title(), warning.story(faults));
-                result.note(warning.damage.kind_and_words().0, Severity::Warning, text);
+                result.note(warning.anomaly.witness_kind(), Severity::Warning, text);
             }
         }
-        for stray in self.strays() {
-            let name = words::excerpt(stray.as_bytes());
+        for instance in self.unrequested_instances() {
+            let name = words::excerpt(instance.as_bytes());
             let text = format!("The instance {name} is listed, but no request has named it.");
-            let (kind, _) = Damage::Unexpected.kind_and_words();
-            result.note(kind, Severity::Warning, text);
-        }
-        self.add_findings(&mut result);
-        for (change, step_ns) in self.shell_changes.values() {
-            let text = format!(
-                "{} The shell step at {} may have asked for that. {}",
-                change.title(),
-                words::seconds(*step_ns),
-                change.expectation
+            result.note(
+                AnomalyKind::Unexpected.witness_kind(),
+                Severity::Warning,
+                text,
             );
-            words::left_out(&mut result, "changed-by-shell", text);
         }
-        if let Some(gap) = self.gap() {
-            words::left_out(&mut result, "not-read", gap);
-        }
-        result
     }
 
-    /// Findings with one signature may have different causes, so each gets a witness. A result keeps only its first
-    /// witnesses, so one of each signature comes first.
+    fn add_unjudged(&self, result: &mut CheckResult) {
+        for change in self.shell_changes.values() {
+            let text = format!(
+                "{} The shell step at {} may have asked for that. {}",
+                change.finding.title(),
+                words::seconds(change.step_start_ns),
+                change.finding.expectation
+            );
+            words::left_out(result, "changed-by-shell", text);
+        }
+        if let Some(reason) = self.incomplete_reason() {
+            words::left_out(result, "not-read", reason);
+        }
+    }
+
+    /// Findings with the same signature may have different causes, so each finding gets a witness. A result keeps only
+    /// its first witnesses, so the first finding of each signature goes before all others.
     fn add_findings(&self, result: &mut CheckResult) {
         let mut details = BTreeSet::new();
         let findings = self.findings.values();

@@ -170,9 +170,19 @@ fn a_node_that_catches_up_after_its_wipe_has_brought_no_member_back() {
     let first_members = of_n3.next().unwrap()["members"].clone();
     let first_empty = of_n3.find(|view| view["members"] == json!([])).unwrap();
     first_empty["members"] = first_members;
-    write(&path, views.iter().map(|view| format!("{view}\n")).collect::<Vec<_>>().concat());
+    write(
+        &path,
+        views
+            .iter()
+            .map(|view| format!("{view}\n"))
+            .collect::<Vec<_>>()
+            .concat(),
+    );
     let checked = stdout(&folder.command(&format!("check ./{RUN}"), 1));
-    assert!(checked.contains("no-resurrection: resurrected"), "{checked}");
+    assert!(
+        checked.contains("no-resurrection: resurrected"),
+        "{checked}"
+    );
 }
 
 #[test]

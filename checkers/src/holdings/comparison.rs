@@ -1,14 +1,18 @@
-//! Compares what the sources show of one object with what the requests allow.
+//! Compares what the sources of an audit show of one object with the states that its requests allow.
+//!
+//! An *entry* is the object as a member's API lists it. Each `inspect_*` method returns the first anomaly that it finds.
 
 use std::collections::BTreeSet;
 
-use harness_core::holdings::{Audit, HoldingsSource, MemberStatus, ObjectKind, Sighting};
+use harness_core::holdings::{
+    Audit, HoldingsSource, ListedMember, MemberStatus, ObjectKind, Sighting,
+};
 
 use super::expected::{AllowedContents, ExpectedObject, ObjectId};
 
-/// What is wrong with an object.
+/// The order of the variants is the order of an object's findings.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) enum Damage {
+pub(super) enum AnomalyKind {
     Lost,
     Unexpected,
     ListedTwice,
@@ -24,39 +28,74 @@ pub(super) enum Damage {
     Unusable,
 }
 
-impl Damage {
-    /// The kind of the witness, and the words for it in a signature. Ids are hashes of both: never change them.
-    pub fn kind_and_words(self) -> (&'static str, &'static str) {
+impl AnomalyKind {
+    /// Ids of signatures are hashes of this name: never change it.
+    pub fn witness_kind(self) -> &'static str {
         match self {
-            Self::Lost => ("object-lost", "is gone"),
-            Self::Unexpected => ("object-unexpected", "exists although it should not"),
-            Self::ListedTwice => ("listed-twice", "is listed twice"),
-            Self::SourcesDiffer => ("lists-differ", "is listed in different ways"),
-            Self::WrongState => ("wrong-state", "is not as it was acknowledged"),
-            Self::NoStorage => ("no-storage", "is listed without its storage"),
-            Self::ContentsLost => ("contents-lost", "lacks its contents"),
-            Self::WrongContainer => ("wrong-container", "does not run as the API says"),
-            Self::NotEvacuated => ("not-evacuated", "stays on an evacuated member"),
-            Self::Misplaced => ("misplaced", "is outside its cluster group"),
-            Self::LeftBehind => ("left-behind", "leaves a row or a folder behind"),
-            Self::Blocked => ("blocked", "is refused a valid request for good"),
-            Self::Unusable => ("unusable", "cannot be used"),
+            Self::Lost => "object-lost",
+            Self::Unexpected => "object-unexpected",
+            Self::ListedTwice => "listed-twice",
+            Self::SourcesDiffer => "lists-differ",
+            Self::WrongState => "wrong-state",
+            Self::NoStorage => "no-storage",
+            Self::ContentsLost => "contents-lost",
+            Self::WrongContainer => "wrong-container",
+            Self::NotEvacuated => "not-evacuated",
+            Self::Misplaced => "misplaced",
+            Self::LeftBehind => "left-behind",
+            Self::Blocked => "blocked",
+            Self::Unusable => "unusable",
         }
     }
 
-    /// Whether the object itself is whole, so that this explains no failure of a request.
-    pub fn is_about_place(self) -> bool {
+    /// Completes a sentence about the object. Ids of signatures are hashes of these words: never change them.
+    pub fn phrase(self) -> &'static str {
+        match self {
+            Self::Lost => "is gone",
+            Self::Unexpected => "exists although it should not",
+            Self::ListedTwice => "is listed twice",
+            Self::SourcesDiffer => "is listed in different ways",
+            Self::WrongState => "is not as it was acknowledged",
+            Self::NoStorage => "is listed without its storage",
+            Self::ContentsLost => "lacks its contents",
+            Self::WrongContainer => "does not run as the API says",
+            Self::NotEvacuated => "stays on an evacuated member",
+            Self::Misplaced => "is outside its cluster group",
+            Self::LeftBehind => "leaves a row or a folder behind",
+            Self::Blocked => "is refused a valid request for good",
+            Self::Unusable => "cannot be used",
+        }
+    }
+
+    /// Whether the object is intact and only on the wrong member. Such an anomaly cannot explain why a request fails.
+    pub fn is_about_placement(self) -> bool {
         matches!(self, Self::NotEvacuated | Self::Misplaced)
     }
 }
 
-/// `Err` has the first damage that was found, with a sentence on what was expected.
-pub(super) type Inspection = Result<(), (Damage, String)>;
+pub(super) struct Anomaly {
+    pub kind: AnomalyKind,
+    /// One sentence that says what was expected.
+    pub expectation: String,
+}
 
-fn require(holds: bool, damage: Damage, expectation: impl FnOnce() -> String) -> Inspection {
-    match holds {
-        true => Ok(()),
-        false => Err((damage, expectation())),
+impl Anomaly {
+    pub fn new(kind: AnomalyKind, expectation: impl Into<String>) -> Self {
+        Self {
+            kind,
+            expectation: expectation.into(),
+        }
+    }
+}
+
+/// `Err` has the first anomaly that was found.
+pub(super) type Inspection = Result<(), Anomaly>;
+
+fn require(holds: bool, kind: AnomalyKind, expectation: impl FnOnce() -> String) -> Inspection {
+    if holds {
+        Ok(())
+    } else {
+        Err(Anomaly::new(kind, expectation()))
     }
 }
 
@@ -78,7 +117,7 @@ fn has_snapshot(stored: &Sighting, name: &str, allowed: &AllowedContents) -> boo
         && (contents.is_none() || allows(allowed, contents))
 }
 
-/// One object in one audit.
+/// The expected state of one object, and the audit to compare it with.
 pub(super) struct Comparison<'a> {
     pub id: &'a ObjectId,
     pub expected: &'a ExpectedObject<'a>,
@@ -86,41 +125,63 @@ pub(super) struct Comparison<'a> {
 }
 
 impl<'a> Comparison<'a> {
-    fn own(&self, objects: &'a [Sighting]) -> Vec<&'a Sighting> {
-        let (kind, object) = self.id;
-        Vec::from_iter(objects.iter().filter(|it| it.is_of(*kind, object)))
+    /// Selects the sightings of this object.
+    fn sightings_in(&self, objects: &'a [Sighting]) -> Vec<&'a Sighting> {
+        let ObjectId { kind, name } = self.id;
+        objects
+            .iter()
+            .filter(|sighting| sighting.is_of(*kind, name))
+            .collect()
     }
 
     fn in_source(&self, source: HoldingsSource) -> Vec<&'a Sighting> {
         let readings = self.audit.of(source);
-        Vec::from_iter(readings.flat_map(|reading| self.own(&reading.objects)))
+        readings
+            .flat_map(|reading| self.sightings_in(&reading.objects))
+            .collect()
     }
 
+    /// The member that the entry names, as the audit lists it.
+    fn member_of(&self, entry: &Sighting) -> Option<&'a ListedMember> {
+        self.audit.member(entry.member.as_ref()?)
+    }
+
+    /// Whether the audit has read the entry's member. It is true for an object that belongs to no member.
+    fn has_read_member_of(&self, entry: &Sighting) -> bool {
+        entry
+            .member
+            .iter()
+            .all(|member| self.audit.has_read(member))
+    }
+
+    /// The object's entries in the API of the first member that answered.
     pub fn listed(&self) -> Vec<&'a Sighting> {
-        self.own(self.audit.listed().unwrap_or_default())
+        self.sightings_in(self.audit.listed().unwrap_or_default())
     }
 
     pub fn group_of(&self, entry: &'a Sighting) -> Option<&'a String> {
         entry.group.as_ref().or(self.expected.group.as_ref())
     }
 
-    /// Whether one member's API lists it as often as it should.
+    /// Checks that the API lists the object once if it must exist, and not at all if it must not.
     pub fn inspect_existence(&self) -> Inspection {
         let (expected, listed) = (self.expected, self.listed());
         if listed.is_empty() {
             let must_exist = expected.exists == Some(true);
-            return require(!must_exist, Damage::Lost, || {
+            return require(!must_exist, AnomalyKind::Lost, || {
                 "No request has deleted it.".into()
             });
         }
-        require(expected.exists != Some(false), Damage::Unexpected, || {
-            "It was deleted, or its creation was refused.".into()
-        })?;
+        require(
+            expected.exists != Some(false),
+            AnomalyKind::Unexpected,
+            || "It was deleted, or its creation was refused.".into(),
+        )?;
         // The product's client moves a volume by a copy and a delete, so an interruption may leave both.
-        let may_have_copy = self.id.0 == ObjectKind::Volume && expected.interrupted.is_some();
+        let may_have_copy = self.id.kind == ObjectKind::Volume && expected.interrupted.is_some();
         require(
             listed.len() == 1 || may_have_copy,
-            Damage::ListedTwice,
+            AnomalyKind::ListedTwice,
             || "It must be listed once.".into(),
         )
     }
@@ -132,11 +193,11 @@ impl<'a> Comparison<'a> {
         };
         require(
             expected.names.contains(&entry.name),
-            Damage::WrongState,
+            AnomalyKind::WrongState,
             || format!("Its name must be {}.", either(&expected.names)),
         )?;
         let is_placed = entry.member.iter().all(|member| expected.may_be_on(member));
-        require(is_placed, Damage::WrongState, || {
+        require(is_placed, AnomalyKind::WrongState, || {
             format!(
                 "It must be on {}.",
                 either(expected.members.iter().flatten())
@@ -148,16 +209,17 @@ impl<'a> Comparison<'a> {
         let Some(entry) = self.listed().first().copied() else {
             return Ok(());
         };
-        let member = entry.member.as_ref().and_then(|it| self.audit.member(it));
-        match (self.group_of(entry), member) {
-            (Some(group), Some(member)) => {
-                require(member.groups.contains(group), Damage::Misplaced, || {
+        match (self.group_of(entry), self.member_of(entry)) {
+            (Some(group), Some(member)) => require(
+                member.groups.contains(group),
+                AnomalyKind::Misplaced,
+                || {
                     format!(
                         "It belongs in {group}, and {} is not in that group.",
                         member.name
                     )
-                })
-            }
+                },
+            ),
             _ => Ok(()),
         }
     }
@@ -170,7 +232,7 @@ impl<'a> Comparison<'a> {
     pub fn inspect_stopped_on(&self, evacuated: &str) -> Inspection {
         let entry = self.entry_on(evacuated);
         let is_running = entry.is_some_and(|entry| entry.is_running == Some(true));
-        require(!is_running, Damage::NotEvacuated, || {
+        require(!is_running, AnomalyKind::NotEvacuated, || {
             format!("Nothing may run on {evacuated}.")
         })
     }
@@ -186,7 +248,10 @@ impl<'a> Comparison<'a> {
         };
         let mut receivers = self.receivers(entry);
         match receivers.find(|member| was_available(member)) {
-            Some(member) => Err((Damage::NotEvacuated, format!("{member} could take it."))),
+            Some(member) => Err(Anomaly::new(
+                AnomalyKind::NotEvacuated,
+                format!("{member} could take it."),
+            )),
             None => Ok(()),
         }
     }
@@ -202,12 +267,14 @@ impl<'a> Comparison<'a> {
         receivers.map(|member| member.name.as_str())
     }
 
-    /// What only an audit of all sources can show. An object on a member that was not read is unavailable, not lost.
+    /// Runs the checks that need an audit of all sources.
+    ///
+    /// An object on a member that was not read is unavailable, not lost.
     pub fn inspect_sources(&self) -> Inspection {
         self.inspect_agreement()?;
         match self.listed()[..] {
             [] => self.inspect_processes(None),
-            [entry] if entry.member.iter().all(|it| self.audit.has_read(it)) => {
+            [entry] if self.has_read_member_of(entry) => {
                 self.inspect_status()?;
                 self.inspect_storage(entry)?;
                 self.inspect_processes(Some(entry))
@@ -217,7 +284,8 @@ impl<'a> Comparison<'a> {
         }
     }
 
-    /// An evacuated member stops its networks, so only the others count.
+    /// Checks that no online member lists the object in a state of error. An evacuated member is exempt, because it
+    /// stops its networks.
     fn inspect_status(&self) -> Inspection {
         let is_online = |node: &str| {
             let member = self.audit.member(node);
@@ -225,29 +293,33 @@ impl<'a> Comparison<'a> {
         };
         let lists = self.audit.of(HoldingsSource::Api);
         let lists = lists.filter(|list| is_online(&list.node));
-        let mut entries = lists.flat_map(|list| self.own(&list.objects));
+        let mut entries = lists.flat_map(|list| self.sightings_in(&list.objects));
         let is_usable =
             self.expected.exists.is_none() || entries.all(|entry| entry.bad_state.is_none());
-        require(is_usable, Damage::Unusable, || {
+        require(is_usable, AnomalyKind::Unusable, || {
             "It must be ready for use.".into()
         })
     }
 
     fn inspect_agreement(&self) -> Inspection {
-        let places = |objects: Vec<&'a Sighting>| {
-            BTreeSet::from_iter(objects.into_iter().map(|it| (&it.name, &it.member)))
+        let places = |sightings: Vec<&'a Sighting>| -> BTreeSet<_> {
+            sightings
+                .into_iter()
+                .map(|sighting| (&sighting.name, &sighting.member))
+                .collect()
         };
-        let (listed, audit) = (places(self.listed()), self.audit);
+        let listed = places(self.listed());
+        let audit = self.audit;
         let mut lists = audit
             .of(HoldingsSource::Api)
             .chain(audit.of(HoldingsSource::Database));
-        let agree = lists.all(|list| places(self.own(&list.objects)) == listed);
-        require(agree, Damage::SourcesDiffer, || {
+        let agree = lists.all(|list| places(self.sightings_in(&list.objects)) == listed);
+        require(agree, AnomalyKind::SourcesDiffer, || {
             "The database and the API of every member must agree.".into()
         })
     }
 
-    /// One of the volumes that an interrupted move has left must be whole.
+    /// An interrupted move may leave several copies of a volume. One of the copies must be intact.
     fn inspect_copies(&self) -> Inspection {
         if !self.audit.is_complete() {
             return Ok(());
@@ -258,11 +330,13 @@ impl<'a> Comparison<'a> {
         self.inspect_files(&copies)
     }
 
-    /// Whether these folders together have the object's files, and those of its snapshots.
+    /// Checks that these folders together have the object's files, and those of its snapshots.
     fn inspect_files(&self, folders: &[&Sighting]) -> Inspection {
         let allowed = &self.expected.contents;
-        let is_kept = allowed.is_none() || folders.iter().any(|it| has_files(it, allowed));
-        require(is_kept, Damage::ContentsLost, || self.describe_contents())?;
+        let is_kept = allowed.is_none() || folders.iter().any(|folder| has_files(folder, allowed));
+        require(is_kept, AnomalyKind::ContentsLost, || {
+            self.describe_contents()
+        })?;
         self.inspect_snapshots(folders)
     }
 
@@ -270,7 +344,8 @@ impl<'a> Comparison<'a> {
         let on_disks = self.in_source(HoldingsSource::Disk);
         match entry.kind {
             ObjectKind::Instance | ObjectKind::Volume => {
-                // Files that are nowhere are another damage than files that the product does not find.
+                // Search all disks first: files that exist nowhere are a different anomaly from files that exist
+                // where the product does not look for them.
                 if self.audit.is_complete() || self.expected.member().is_some() {
                     self.inspect_files(&on_disks)?;
                 }
@@ -278,25 +353,31 @@ impl<'a> Comparison<'a> {
             }
             ObjectKind::Image => self.inspect_image(&on_disks),
             ObjectKind::Profile | ObjectKind::Project => self.inspect_contents_in_api(),
-            ObjectKind::Network => {
-                let mut members = self.audit.members.iter().filter(|member| {
-                    member.status == MemberStatus::Online && self.audit.has_read(&member.name)
-                });
-                let has_bridge = |name| on_disks.iter().any(|it| it.member.as_ref() == Some(name));
-                require(
-                    members.all(|it| has_bridge(&it.name)),
-                    Damage::NoStorage,
-                    || "Every member must have its bridge.".into(),
-                )
-            }
+            ObjectKind::Network => self.inspect_bridges(&on_disks),
             _ => Ok(()),
         }
+    }
+
+    fn inspect_bridges(&self, bridges: &[&Sighting]) -> Inspection {
+        let mut members = self.audit.members.iter().filter(|member| {
+            member.status == MemberStatus::Online && self.audit.has_read(&member.name)
+        });
+        let has_bridge = |name| {
+            bridges
+                .iter()
+                .any(|bridge| bridge.member.as_ref() == Some(name))
+        };
+        require(
+            members.all(|member| has_bridge(&member.name)),
+            AnomalyKind::NoStorage,
+            || "Every member must have its bridge.".into(),
+        )
     }
 
     fn inspect_image(&self, files: &[&Sighting]) -> Inspection {
         let whole = || files.iter().filter(|file| !file.is_corrupt);
         let is_kept = whole().next().is_some() || !self.audit.is_complete();
-        require(is_kept, Damage::NoStorage, || {
+        require(is_kept, AnomalyKind::NoStorage, || {
             "Some member must have its file.".into()
         })?;
         for row in self.in_source(HoldingsSource::StorageRows) {
@@ -305,7 +386,7 @@ impl<'a> Comparison<'a> {
                 self.audit.has_read(member) && !self.expected.lost_with.contains(member);
             require(
                 !is_judged || whole().any(|file| file.is_at(row)),
-                Damage::NoStorage,
+                AnomalyKind::NoStorage,
                 || format!("The database says that {member} has its file."),
             )?;
         }
@@ -321,9 +402,12 @@ impl<'a> Comparison<'a> {
         };
         let entries = self.in_source(HoldingsSource::Api);
         let is_kept = allowed.is_none() || entries.iter().all(is_right);
-        require(is_kept, Damage::ContentsLost, || self.describe_contents())
+        require(is_kept, AnomalyKind::ContentsLost, || {
+            self.describe_contents()
+        })
     }
 
+    /// Checks the rows and the folder under the name and on the member that the entry states.
     fn inspect_own_storage(&self, entry: &Sighting) -> Inspection {
         let mut sources = vec![HoldingsSource::Database, HoldingsSource::Disk];
         if entry.kind == ObjectKind::Instance {
@@ -335,12 +419,10 @@ impl<'a> Comparison<'a> {
             let found = self
                 .in_source(source)
                 .into_iter()
-                .find(|it| it.is_at(entry) && !it.is_hollow);
+                .find(|sighting| sighting.is_at(entry) && !sighting.is_hollow);
             let expectation = "Its member must have a row and its files under its name.";
-            stored.push((
-                source,
-                found.ok_or((Damage::NoStorage, expectation.into()))?,
-            ));
+            let found = found.ok_or_else(|| Anomaly::new(AnomalyKind::NoStorage, expectation))?;
+            stored.push((source, found));
         }
         for (source, found) in stored {
             match source {
@@ -354,8 +436,10 @@ impl<'a> Comparison<'a> {
     fn inspect_snapshots(&self, stored: &[&Sighting]) -> Inspection {
         for (name, allowed) in self.expected.required_snapshots() {
             require(
-                stored.iter().any(|it| has_snapshot(it, name, allowed)),
-                Damage::ContentsLost,
+                stored
+                    .iter()
+                    .any(|sighting| has_snapshot(sighting, name, allowed)),
+                AnomalyKind::ContentsLost,
                 || format!("It must have the snapshot {name}, with the files of that time."),
             )?;
         }
@@ -363,7 +447,7 @@ impl<'a> Comparison<'a> {
     }
 
     fn inspect_processes(&self, entry: Option<&Sighting>) -> Inspection {
-        if self.id.0 != ObjectKind::Instance {
+        if self.id.kind != ObjectKind::Instance {
             return Ok(());
         }
         let running = entry.filter(|entry| entry.is_running == Some(true));
@@ -372,15 +456,15 @@ impl<'a> Comparison<'a> {
             ([process], Some(entry)) => process.is_at(entry),
             _ => false,
         };
-        require(is_as_listed, Damage::WrongContainer, || {
+        require(is_as_listed, AnomalyKind::WrongContainer, || {
             "It must run once if the API says that it runs, and otherwise nowhere.".into()
         })
     }
 
-    /// Whether it runs as its requests say, and has no snapshot that they do not allow.
+    /// Checks that the object is running or stopped as requested, and has no snapshot that its requests do not allow.
     pub fn inspect_state(&self) -> Inspection {
         match self.listed()[..] {
-            [entry] if entry.member.iter().all(|it| self.audit.has_read(it)) => {
+            [entry] if self.has_read_member_of(entry) => {
                 self.inspect_extra_snapshots(entry)?;
                 self.inspect_running(entry)
             }
@@ -391,11 +475,14 @@ impl<'a> Comparison<'a> {
     fn inspect_extra_snapshots(&self, entry: &Sighting) -> Inspection {
         use HoldingsSource::{Database, Disk, StorageRows};
         let stored = [Database, Disk, StorageRows].map(|source| self.in_source(source));
-        let own = stored.iter().flatten().filter(|it| it.is_at(entry));
-        let mut names = own.flat_map(|it| &it.snapshots);
+        let own = stored
+            .iter()
+            .flatten()
+            .filter(|sighting| sighting.is_at(entry));
+        let mut names = own.flat_map(|sighting| &sighting.snapshots);
         match names.find(|name| !self.expected.snapshots.contains_key(*name)) {
-            Some(name) if self.expected.interrupted.is_none() => Err((
-                Damage::WrongState,
+            Some(name) if self.expected.interrupted.is_none() => Err(Anomaly::new(
+                AnomalyKind::WrongState,
                 format!("It must not have the snapshot {name}."),
             )),
             _ => Ok(()),
@@ -406,11 +493,13 @@ impl<'a> Comparison<'a> {
         let (ObjectKind::Instance, Some(must_run)) = (entry.kind, self.expected.is_running) else {
             return Ok(());
         };
-        let member = entry.member.as_ref().and_then(|it| self.audit.member(it));
-        let is_parked = member.is_some_and(|member| member.status != MemberStatus::Online);
+        // An instance need not be in its expected state while its member is evacuated or offline.
+        let member = self.member_of(entry);
+        let is_member_out_of_service =
+            member.is_some_and(|member| member.status != MemberStatus::Online);
         require(
-            entry.is_running == Some(must_run) || is_parked,
-            Damage::WrongState,
+            entry.is_running == Some(must_run) || is_member_out_of_service,
+            AnomalyKind::WrongState,
             || {
                 format!(
                     "It must be {}.",
@@ -421,29 +510,31 @@ impl<'a> Comparison<'a> {
     }
 
     pub fn inspect_leftovers(&self) -> Inspection {
-        let (kind, object) = self.id;
+        let ObjectId { kind, name } = self.id;
         if *kind == ObjectKind::Network {
             let has_bridge = !self.in_source(HoldingsSource::Disk).is_empty();
             return require(
                 !has_bridge || !self.listed().is_empty(),
-                Damage::LeftBehind,
+                AnomalyKind::LeftBehind,
                 || "No member may keep its bridge.".into(),
             );
         }
         let mut leftovers = self.audit.leftovers().into_iter();
-        let is_tidy = self.listed().len() <= 1 && !leftovers.any(|(_, it)| it.is_of(*kind, object));
-        require(is_tidy, Damage::LeftBehind, || {
+        let is_tidy =
+            self.listed().len() <= 1 && !leftovers.any(|(_, leftover)| leftover.is_of(*kind, name));
+        require(is_tidy, AnomalyKind::LeftBehind, || {
             "It must have a row and a folder only where it is listed.".into()
         })
     }
 
     fn describe_contents(&self) -> String {
         let allowed = self.expected.contents.iter().flatten();
-        let quoted = Vec::from_iter(allowed.map(|contents| format!("\"{contents}\"")));
+        let quoted: Vec<_> = allowed.map(|contents| format!("\"{contents}\"")).collect();
         format!("It must be whole, with the contents {}.", either(&quoted))
     }
 }
 
 fn either<'a>(names: impl IntoIterator<Item = &'a String>) -> String {
-    Vec::from_iter(names.into_iter().map(String::as_str)).join(" or ")
+    let names: Vec<_> = names.into_iter().map(String::as_str).collect();
+    names.join(" or ")
 }
