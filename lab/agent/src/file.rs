@@ -50,8 +50,20 @@ fn end(stream: &AgentStream, copied: io::Result<u64>) {
     }
 }
 
+/// Whether the folder has a file system of its own in `FOLDER.img`, and that is not mounted.
+fn is_bare_mount_point(folder: &Path) -> bool {
+    let device = |path: &Path| fs::metadata(path).map(|data| data.dev()).ok();
+    let mut image = folder.as_os_str().to_owned();
+    image.push(".img");
+    device(Path::new(&image)).is_some_and(|of_image| device(folder) == Some(of_image))
+}
+
 /// Fails with `NotFound` if a file vanishes meanwhile.
 fn listing(folder: &Path, heads: &[String]) -> io::Result<FolderListing> {
+    // From a boot to the next start of the system, such a folder looks as if it had lost all its files.
+    if folder.ancestors().any(is_bare_mount_point) {
+        return Err(io::Error::other("its file system is not mounted"));
+    }
     let mut listing = FolderListing::default();
     listing.path = folder.display().to_string();
     let entries = match fs::read_dir(folder) {
@@ -209,5 +221,21 @@ pub fn stat(stream: &AgentStream, path: &str) {
                 .saturating_add(data.mtime_nsec()),
         })),
         Err(error) => stream.fail(&error),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_folder_whose_file_system_is_not_mounted_is_not_taken_for_empty() {
+        let base = tempfile::tempdir().unwrap();
+        fs::create_dir(base.path().join("data")).unwrap();
+        let list = |folder: &str| listing(&base.path().join(folder), &[]);
+        assert!(list("data/raft").unwrap().files.is_empty());
+
+        fs::write(base.path().join("data.img"), "").unwrap();
+        assert!(list("data").is_err() && list("data/raft").is_err());
     }
 }

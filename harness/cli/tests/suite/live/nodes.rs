@@ -59,7 +59,9 @@ fn a_wipe_is_observed_and_healed() {
 #[test]
 fn a_reboot_in_a_partition_is_observed_and_healed() {
     let evidence = [("rebooted, back", "table inet harness is gone")];
-    assert_observed_and_healed("partition:n2,reboot:n2", &ONE_FAULT, &evidence);
+    // The boot unmounts such a data folder, which must not look like a loss.
+    let options = [&ONE_FAULT[..], &["--data-size=64MiB"]].concat();
+    assert_observed_and_healed("partition:n2,reboot:n2", &options, &evidence);
 }
 
 /// The ledger has evidence that is specific to each fault and to its heal.
