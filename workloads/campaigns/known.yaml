@@ -71,8 +71,10 @@ known:
   - title: A daemon that dies during its first start does not start again
     ids: { 9818c9e1: "incus crashes: process exited with code 1" }
     needs: { crash: 'Failed applying patch \\?"snapshots_rename.*no such file', operations: [{ f: join, of: member }], fault: kill }
-  - title: After a power cut a new Incus member does not start
-    ids: { 9818c9e1: "incus crashes: process exited with code 1" }
+  - title: After a power cut a new member of Incus or LXD does not start
+    ids:
+      9818c9e1: "incus crashes: process exited with code 1"
+      a94bff74: "lxd crashes: process exited with code 1"
     needs: &pem { crash: failed to find any PEM data, fault: [power-cut, lose-writes], within: 10m }
   - title: An Incus member exits at the end of a rolling upgrade
     ids: { 9818c9e1: "incus crashes: process exited with code 1" }
@@ -330,8 +332,8 @@ known:
       e8560e39: "incus availability: not-recovered"
     needs: { consequence: true, any-node: true, log: Unaccounted raft node.*Role:voter, within: 60s }
 
-  # changeMemberRole waits for that node while it holds the lock of membership.
-  - title: &hangs A removed leader that joins again at once stops all heartbeats
+  # changeMemberRole waits for that node while it holds the lock of membership. It is a removed leader that joins again at once.
+  - title: &hangs A leader that waits to promote a joiner stops all heartbeats
     ids:
       c1a9ea58: "lxd no-pending: member left pending in database"
       7083cb9d: "incus no-pending: member left pending in database"
@@ -340,6 +342,14 @@ known:
       operations: [{ f: join, outcome: info }, { f: remove, of: member, outcome: ok, leader: true, within: 30s }]
       log: &minutes 'heartbeat (interval|took too long)" duration=\d+m\d'
       within: 5m
+  # Or its join was cut short after it had entered raft.
+  - title: *hangs
+    ids: { c1a9ea58: "lxd no-pending: member left pending in database" }
+    needs:
+      operations: [{ f: join, outcome: info }]
+      fault: any
+      log: Promoting member during rebalance.*candidateAddress="{address}
+      any-node: true
   - title: *hangs
     words: "requests: join "
     version: *family
@@ -853,6 +863,9 @@ known:
   - title: A joiner of Galera aborts if its state transfer fails, by design
     ids: { dd3a5b7c: "galera crashes: process died of SIGABRT" }
     needs: { fault: any, log: 'Will never receive state\. Need to abort', within: 30s }
+  - title: InnoDB aborts if it cannot write its log, by design
+    ids: { dd3a5b7c: "galera crashes: process died of SIGABRT" }
+    needs: { fault: io-error, log: '\[FATAL\] InnoDB: pwrite\("ib_logfile0"\) returned -1', within: 5s }
   - title: Galera shows a commit to readers before any member has it on disk
     ids: { 4223a307: "galera set-full: lost" }
     needs: { operations: [{ f: add, outcome: info }], fault: stall-io, at-most: { lost_count: 6 }, loses: { since: stall-io, until: stall-io, max-age: 2s } }

@@ -427,6 +427,7 @@ defects:
     faults: [[lose-writes, 8, 18, null]]
     logs: [[n4, 19, "starting\nError: failed to load TLS certificate: tls: failed to find any PEM data in certificate input"]]
   graver: [*other-error]
+  also: [lxd 5.0.2]
 - run: |
     version: microcluster v3.1.0
     witnesses: [[crashes, exit, 20, 20, {exit_code: 1}, []]]
@@ -519,6 +520,12 @@ defects:
     faults: [[partition, 12, 14, null]]
     logs: [[n4, 19, Will never receive state. Need to abort.]]
   graver: [[Will never receive state. Need to abort., InnoDB has a corrupt page]]
+- run: |
+    version: galera 11.8.9
+    witnesses: [[crashes, crash, 20, 20, {signal: SIGABRT}, []]]
+    faults: [[io-error, 18, 22, null]]
+    logs: [[n4, 19, '[ERROR] [FATAL] InnoDB: pwrite("ib_logfile0") returned -1, operating system error 5']]
+  graver: [['pwrite("ib_logfile0") returned -1', a page is corrupt]]
 
 # Panics and assertions. A second panic has the message of the first, and comes from another place.
 - run: |
