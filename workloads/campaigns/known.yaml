@@ -832,6 +832,10 @@ known:
   - title: A RabbitMQ node does not start after a crash and a power cut
     ids: { 59eabf18: "rabbitmq crashes: process exited with code 1" }
     needs: { log: 'not_a_dets_file.*/meta\.dets', fault: [power-cut, lose-writes], within: 10m }
+  # The file of its feature flags is not synced, and the next start does not accept an empty one.
+  - title: After a power cut a new RabbitMQ node does not start
+    ids: { 59eabf18: "rabbitmq crashes: process exited with code 1" }
+    needs: { log: "rabbit_feature_flags:try_to_read_enabled_feature_flags_list", fault: lose-writes, within: 10m }
   - title: An OVSDB joiner that dies after its snapshot never starts again
     ids: { 39b66341: "ovsdb crashes: process exited with code 1" }
     needs: { crash: server does not belong to cluster, operations: [{ f: join, of: member }], fault: *deaths }

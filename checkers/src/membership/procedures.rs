@@ -180,6 +180,17 @@ fn summary(analysis: &MembershipAnalysis<'_>) -> String {
     parts.join(", ")
 }
 
+/// Whether the error is the harness's own, such as a mistyped command of a check, so that the product was never asked.
+fn is_unsent(operation: &Operation) -> bool {
+    let kind = operation.error.as_ref().map_or("", |error| &error.kind);
+    match NoAnswer::from_word(kind) {
+        Some(NoAnswer::NotAllowed | NoAnswer::NotReady) => true,
+        // With an unknown outcome, it is the product's answer that is malformed.
+        Some(NoAnswer::Nonsense) => operation.outcome == Outcome::Fail,
+        _ => false,
+    }
+}
+
 fn unfinished(analysis: &MembershipAnalysis<'_>, judgement: &mut InvariantJudgement) {
     let (meta, operations) = (analysis.input.meta, &analysis.input.history.operations);
     let agenda = Agenda::of_run(meta).after(operations);
@@ -189,19 +200,19 @@ fn unfinished(analysis: &MembershipAnalysis<'_>, judgement: &mut InvariantJudgem
     let member = value["member"].as_str().unwrap_or_default();
     let from_ns = u64::try_from(phase.start_ns).unwrap_or(0);
     let until_ns = phase.end_ns.and_then(|end| u64::try_from(end).ok());
-    let of_harness = [NoAnswer::NotAllowed, NoAnswer::NotReady].map(NoAnswer::as_str);
-    let is_failed = |it: &&Operation| {
-        (from_ns..until_ns.unwrap_or(u64::MAX)).contains(&it.invoked_ns)
-            && member_of(it) == Some(member)
-            && it
-                .error
-                .as_ref()
-                .is_some_and(|error| !of_harness.contains(&&*error.kind))
+    let is_error_in_phase = |operation: &&Operation| {
+        (from_ns..until_ns.unwrap_or(u64::MAX)).contains(&operation.invoked_ns)
+            && member_of(operation) == Some(member)
+            && operation.error.is_some()
     };
-    let failed = Vec::from_iter(operations.iter().filter(is_failed));
+    let errors = operations.iter().filter(is_error_in_phase);
+    let (unsent, failed): (Vec<_>, Vec<_>) = errors.partition(|operation| is_unsent(operation));
     let unreached = reach::out_of_reach(&analysis.input, member, from_ns);
     let (Some(last), true, None) = (failed.last(), failed.len() >= TRIES, &unreached) else {
-        let why = unreached.unwrap_or_else(|| "it was tried too few times".to_owned());
+        let why = unreached.unwrap_or_else(|| match unsent.last() {
+            Some(last) => format!("the harness could not request it{}", error_suffix(last)),
+            None => "it was tried too few times".to_owned(),
+        });
         let text = format!("the {f} of {member} is left to do: {why}");
         return judgement.gaps.push(("not-tried", text));
     };

@@ -186,6 +186,21 @@ fn a_node_that_catches_up_after_its_wipe_has_brought_no_member_back() {
 }
 
 #[test]
+fn a_mistyped_command_in_a_procedure_is_not_blamed_on_the_product() {
+    let folder = unpacked("mistyped-procedure.tar.gz");
+    let checked = stdout(&folder.command(&format!("check ./{RUN}"), 2));
+    assert!(checked.contains("etcdclt"), "{checked}");
+
+    let folder = unpacked("mistyped-procedure.tar.gz");
+    let history = folder.at(RUN).join("history.jsonl");
+    write(
+        &history,
+        read(&history).replace("nonsense", "answered-error"),
+    );
+    folder.command(&format!("check ./{RUN}"), 1);
+}
+
+#[test]
 fn a_read_that_differs_is_told_without_what_happened_long_before_it() {
     for text in outputs(&unpacked("read-differs.tar.gz")) {
         for words in ["11 on n1, but (none) on n3", "Not shown: 2 more steps"] {

@@ -319,6 +319,12 @@ defects:
   graver: [[meta.dets, names.dets]]
   scenarios: [rabbitmq-repair-not-synced]
   title: A RabbitMQ node does not start after a crash and a power cut
+- run: |
+    version: rabbitmq 4.3.6
+    witnesses: [[crashes, exit, 20, 20, {exit_code: 1}, []]]
+    faults: [[lose-writes, 6, 12, null]]
+    logs: [[n4, 19, "rabbit_feature_flags:try_to_read_enabled_feature_flags_list/0, line 1218"]]
+  graver: [[try_to_read_enabled_feature_flags_list, check_node_compatibility]]
 - also: [lxd 6.9]
   run: |
     version: incus 7.0.2
