@@ -289,19 +289,18 @@ known:
       92a00b64: "incus three-source-agreement: member left in raft after a remove, at cluster.Purge"
     last-seen: *swept
     needs: { consequence: true, operations: [{ f: remove, leader: true }], log: *unaccounted }
-  # If it joins again at once, no reading shows that it had left.
+  # If it joins again at once, no reading shows that it had left. Which sources then list it depends on the join's revert.
   - title: *again
-    ids:
-      c1a9ea58: "lxd no-pending: member left pending in database"
-      7083cb9d: "incus no-pending: member left pending in database"
-      c4485cd7: "incus three-source-agreement: member left in truststore+raft after a join"
-      # The revert of that join can take the spare out of raft.
-      75172de6: "incus three-source-agreement: member left in truststore after a join"
+    words: "member left "
+    version: *family
     needs:
       operations:
         - &leader-left { f: [remove, retry-remove], of: member, outcome: ok, leader: true }
         - { error: server address already in use }
       log: *unaccounted
+      any-node: true
+      # The spare stays in raft, so a later join fails on it too.
+      within: 10m
   - title: *again
     words: "requests: join fails"
     version: *family
