@@ -367,6 +367,18 @@ known:
       b6863ca4: "lxd identity-agreement: mixed-identity"
     needs: { consequence: true, any-node: true, log: *minutes, within: 10m }
 
+  # The removal holds that lock too while it tells the member to leave. That member fails to start without its row, and never answers.
+  - title: A leader that removes a member which is starting stops all heartbeats
+    ids:
+      214dde9f: "lxd membership-progress: change-refused"
+      44f6bb74: "lxd members-online: shown-offline"
+    needs:
+      operations: [{ f: remove, of: run, value: { force: false }, error: did not finish }]
+      fault: kill
+      log: *minutes
+      any-node: true
+      within: 10m
+
   # clusterPutJoin does not pass that setting to the gateway.
   - title: &threshold A member that has joined ignores cluster.offline_threshold until it restarts
     ids: { 214dde9f: "lxd membership-progress: change-refused" }
