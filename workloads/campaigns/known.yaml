@@ -272,6 +272,16 @@ known:
       any-node: true
       missing-from: truststore
 
+  # A member stores the list in any heartbeat, also in one that a partition has held up. The next one corrects it.
+  - title: A late heartbeat brings an old list of members back
+    ids: { 4f1387d8: "incus no-resurrection: resurrected" }
+    needs:
+      fault: partition
+      log: Cluster heartbeat took too long
+      any-node: true
+      listed: { database: nowhere, socket: nowhere }
+      within: 5s
+
   # A removal that never calls raft logs the same line, but its member does not leave and return.
   - title: &again A leader that is removed is added to raft again
     ids:

@@ -86,4 +86,4 @@ matrix:
       - { nemesis: partition }
       - { nemesis: "kill:leader" }
       - { nemesis: "kill:subject@join+0ms..1200ms", nodes: 6 }
-      - { nemesis: "kill:leader@remove", interval: 10s/30s, time-limit: 100s, nodes: 6 }
+      - { nemesis: "@lanes/kill-leader-at-remove.yaml", time-limit: 100s, nodes: 6 }
