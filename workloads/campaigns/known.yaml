@@ -745,6 +745,11 @@ known:
     version: *v2
     needs: { log: "Failed to clean up cluster state after join failure.*a configuration change is already in progress", within: 60s }
   - { title: *ghost, ids: *in-raft, version: *v2, needs: { operations: [{ f: remove, outcome: info }], fault: any } }
+  # The witness names a later forced removal, which the ghost has kept from succeeding.
+  - title: *ghost
+    ids: *in-raft
+    version: *v2
+    needs: { operations: [{ f: remove, of: member, outcome: info, error: server has lost leadership }], fault: any }
   # While the sources disagree about one member, changes of all others are refused.
   - title: *row
     ids: &refused
