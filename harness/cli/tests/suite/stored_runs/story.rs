@@ -167,9 +167,10 @@ fn a_node_that_catches_up_after_its_wipe_has_brought_no_member_back() {
     let mut views: Vec<Value> = text.lines().map(|line| line.parse().unwrap()).collect();
     let is_of_n3 = |view: &&mut Value| view["node"] == "n3" && view["label"] == "socket";
     let mut of_n3 = views.iter_mut().filter(is_of_n3);
-    let first_members = of_n3.next().unwrap()["members"].clone();
+    let first = of_n3.next().unwrap();
     let first_empty = of_n3.find(|view| view["members"] == json!([])).unwrap();
-    first_empty["members"] = first_members;
+    // A swap keeps the size of the file, which the run has recorded.
+    std::mem::swap(&mut first["members"], &mut first_empty["members"]);
     write(
         &path,
         views
@@ -191,12 +192,10 @@ fn a_mistyped_command_in_a_procedure_is_not_blamed_on_the_product() {
     let checked = stdout(&folder.command(&format!("check ./{RUN}"), 2));
     assert!(checked.contains("etcdclt"), "{checked}");
 
+    // The product's own failure, under a kind of the same length.
     let folder = unpacked("mistyped-procedure.tar.gz");
     let history = folder.at(RUN).join("history.jsonl");
-    write(
-        &history,
-        read(&history).replace("nonsense", "answered-error"),
-    );
+    write(&history, read(&history).replace("nonsense", "not-sent"));
     folder.command(&format!("check ./{RUN}"), 1);
 }
 
