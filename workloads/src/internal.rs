@@ -2,9 +2,13 @@
 
 use crate::check::tour;
 pub use crate::{
-    api::writes::{API_WRITES, need_writes},
+    api::{
+        preview::Preview,
+        writes::{API_WRITES, need_writes},
+    },
     check::{
         command::{Command, Unasked},
+        needs::{CheckNeeds, turn_on_needed_holdings},
         options::refuse_those_of_user,
     },
 };

@@ -256,12 +256,12 @@ impl Answer {
         matches!(self, Self::Refusal { status: 404, .. })
     }
 
-    pub fn is_throttled(&self) -> bool {
+    pub(crate) fn is_throttled(&self) -> bool {
         matches!(self, Self::Refusal { status: 429, .. })
     }
 
     /// Whether the member only said to ask later or elsewhere. That says nothing about the request or its object.
-    pub fn is_deferral(&self) -> bool {
+    pub(crate) fn is_deferral(&self) -> bool {
         self.is_throttled()
             || matches!(self, Self::Refusal { status, .. } if REDIRECTS.contains(status))
     }

@@ -19,6 +19,7 @@ use harness_workloads::{
         tour::{Tour, TourStop},
     },
     holdings,
+    internal::CheckNeeds,
     membership::digest,
     systems::System,
 };

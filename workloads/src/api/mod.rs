@@ -14,7 +14,7 @@ mod mentions;
 mod model;
 pub mod notes;
 mod path;
-mod preview;
+pub(crate) mod preview;
 mod selection;
 mod session;
 mod source;
@@ -50,7 +50,6 @@ use self::{
     writes::API_WRITES,
 };
 pub use self::{
-    preview::Preview,
     session::{Stage, Task},
     source::{FILE_IN_CHECKOUT, file_in_checkout, model_of, notes_of},
 };
@@ -213,12 +212,6 @@ impl ApiWorkload {
             changed_files,
             ..CurrentRun::default()
         };
-    }
-
-    /// What a run would send.
-    pub fn preview(&self, is_own_lab: bool) -> Preview {
-        let selection = Selection::new(&self.model, &self.patterns, &[]);
-        Preview::new(&self.model, &selection, is_own_lab || self.writes_anywhere)
     }
 
     /// Call it before any client is made.

@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use serde::Serialize;
 
 use super::{
+    ApiWorkload,
     model::{self, CLUSTER, Model, Role, Route},
     selection::Selection,
 };
@@ -34,6 +35,16 @@ pub struct Preview {
 }
 
 impl Preview {
+    /// What a run of this workload would send.
+    pub fn of(workload: &ApiWorkload, is_own_lab: bool) -> Self {
+        let selection = Selection::new(&workload.model, &workload.patterns, &[]);
+        Self::new(
+            &workload.model,
+            &selection,
+            is_own_lab || workload.writes_anywhere,
+        )
+    }
+
     pub fn new(model: &Model, selection: &Selection, may_write: bool) -> Self {
         let mut preview = Self {
             may_write,

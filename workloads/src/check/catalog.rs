@@ -10,10 +10,7 @@ use harness_config::yaml::{Document, YamlError};
 use serde::Deserialize;
 
 use super::{Check, CheckOrigin, options, situation::Circumstances};
-use crate::{
-    holdings,
-    systems::{SystemDescriptor, from_file},
-};
+use crate::systems::{SystemDescriptor, from_file};
 
 /// The name of a user's folder of checks, in a checkout or beside a system's file.
 pub const FOLDER: &str = "harness-checks";
@@ -94,32 +91,6 @@ impl Catalog {
 
     pub fn named(&self, name: &str) -> Option<&Arc<Check>> {
         self.checks.iter().find(|check| check.name == name)
-    }
-
-    /// Gives each situation of a check that needs holdings a setting that has them. A walk keeps its own setting.
-    pub fn turn_on_needed_holdings(&mut self) {
-        let option = holdings::OPTION.name;
-        for check in self
-            .checks
-            .iter_mut()
-            .filter(|check| check.needs_holdings())
-        {
-            let check = Arc::make_mut(check);
-            let mut entries = self.walks.iter().flat_map(|walk| &walk.entries);
-            if check.circumstances.is_empty() && entries.all(|(name, _)| *name != check.name) {
-                check.circumstances.push(Circumstances::default());
-            }
-            for Circumstances { setting, .. } in &mut check.circumstances {
-                // A word such as `dense-load` stands for a whole setting, and takes no further option.
-                let is_open = setting.contains('=')
-                    && Circumstances::options_of(setting).all(|(name, _)| name != option);
-                if setting.is_empty() {
-                    *setting = format!("{option}=true");
-                } else if is_open {
-                    *setting = format!("{option}=true+{setting}");
-                }
-            }
-        }
     }
 
     /// Adds the files of one folder.

@@ -14,6 +14,7 @@ mod catalog;
 pub(crate) mod command;
 pub mod growth;
 pub mod interface;
+pub(crate) mod needs;
 pub(crate) mod options;
 pub mod question;
 pub mod situation;
@@ -26,12 +27,8 @@ use serde_json::Value;
 
 pub use self::catalog::{Catalog, FOLDER, ListedWalk, folders_of};
 use self::situation::Circumstances;
-use crate::{
-    api::{Task, writes::need_writes},
-    holdings,
-    scenario::{
-        FinalPhase, ScenarioFile, WrittenStep, is_name_character, written as written_fields,
-    },
+use crate::scenario::{
+    FinalPhase, ScenarioFile, WrittenStep, is_name_character, written as written_fields,
 };
 
 /// The most steps of a check, after `repeat` is unrolled.
@@ -194,25 +191,6 @@ impl Check {
     /// Whether its run needs the workload `api`.
     pub fn sends_to_api(&self) -> bool {
         self.written_steps().any(crate::api::is_sent_by)
-    }
-
-    /// Whether it would pass without testing its subject, if the workload `api` may only read.
-    pub fn needs_api_writes(&self) -> bool {
-        let sent = self.written_steps().filter_map(|step| step.send.as_deref());
-        need_writes(&sent.filter_map(Task::of_step).collect::<Vec<_>>())
-    }
-
-    /// If a system that `has` only some words of `needs` passes over every step, the first word that it lacks.
-    pub fn need_of_all_steps(&self, has: impl Fn(&str) -> bool) -> Option<&String> {
-        let of_steps = self
-            .written_steps()
-            .map(|step| step.needs.iter().find(|word| !has(word)));
-        of_steps.collect::<Option<Vec<_>>>()?.first().copied()
-    }
-
-    /// Whether its field `needs` names the holdings. These are an option of the system, which the harness then turns on.
-    pub fn needs_holdings(&self) -> bool {
-        self.needs.iter().any(|word| word == holdings::OPTION.name)
     }
 
     /// `FILE:LINE` of a step. A file below the current folder is named from there.

@@ -14,6 +14,7 @@ use super::{
     Catalog, Check, CheckOrigin, CheckStep,
     asker::{Asker, Audience, Reply, Values},
     command::Unasked,
+    needs::CheckNeeds,
     question::Question,
 };
 use crate::{

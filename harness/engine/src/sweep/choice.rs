@@ -18,6 +18,7 @@ use harness_workloads::{
     api,
     check::Catalog,
     holdings,
+    internal::CheckNeeds,
     systems::{self, SystemDescriptor},
     workload::membership::ChangeName,
 };

@@ -6,7 +6,9 @@ use harness_core::sweep::SweepHead;
 use harness_lab::{lab::Lab, provider::LabSpec};
 use harness_run::{clock, conduct::PointSetup};
 use harness_workloads::check::Check;
-use harness_workloads::{systems::alterations, workload::membership::SINGLE_CHANGE_MEMBERS_MIN};
+use harness_workloads::{
+    internal::CheckNeeds, systems::alterations, workload::membership::SINGLE_CHANGE_MEMBERS_MIN,
+};
 use regex::Regex;
 
 use super::{SweepChoice, SweepPlan, support};

@@ -6,7 +6,10 @@
 
 use std::sync::Arc;
 
-use harness_checkers::api::call::{Likeness, Query, Write};
+use harness_checkers::{
+    api::call::{Likeness, Query, Write},
+    internal::is_deferral,
+};
 
 use super::{
     Session,
@@ -219,7 +222,7 @@ impl Session<'_> {
         let second_sent = self.send(writes[second].clone()).await;
         if [&first_sent, &second_sent]
             .iter()
-            .any(|sent| sent.answer.is_deferral())
+            .any(|sent| is_deferral(&sent.answer))
             || !pair.drafts.iter().all(|draft| self.has_known_end(draft))
         {
             return None;

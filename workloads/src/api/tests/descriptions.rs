@@ -3,7 +3,7 @@
 use std::{fs, path::Path, sync::Arc};
 
 use crate::{
-    api::{Preview, model::Model, model_of, selection::Selection, source},
+    api::{model::Model, model_of, preview::Preview, selection::Selection, source},
     systems,
 };
 

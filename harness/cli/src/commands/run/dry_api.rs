@@ -1,12 +1,12 @@
 //! The part of a dry run that lists the requests of the workload `api`.
 
 use harness_engine::run::PreparedRun;
-use harness_workloads::api::{self, Preview};
+use harness_workloads::{api, internal::Preview};
 
 /// `None` for another workload.
 pub fn preview(run: &PreparedRun) -> Option<Preview> {
     let is_own_lab = run.lab.as_ref().is_some_and(|lab| lab.traits().makes_nodes);
-    Some(api::of(&*run.config.workload)?.preview(is_own_lab))
+    Some(Preview::of(api::of(&*run.config.workload)?, is_own_lab))
 }
 
 pub fn lines(preview: &Preview) -> Vec<String> {

@@ -7,6 +7,7 @@ use harness_workloads::{
         Check, CheckOrigin,
         situation::{ClusterState, USUAL_MEMBERS},
     },
+    internal::CheckNeeds,
     procedures::wrong::WrongRequest,
     scenario::{NodeRole, Pick, WrittenStep, written},
     sql::variety::SqlVariety,

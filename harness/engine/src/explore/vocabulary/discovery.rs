@@ -21,6 +21,7 @@ use harness_lab::inventory;
 use harness_workloads::{
     check::{Catalog, Check, CheckOrigin},
     holdings,
+    internal::turn_on_needed_holdings,
     scenario::NodeRole,
     systems::{OptionValues, offer::SystemOffer},
     workload::membership,
@@ -154,7 +155,7 @@ fn catalog(run: &PreparedRun, folders: &[PathBuf]) -> Result<Catalog, Failure> {
     let mut catalog = Catalog::load(run.config.system.name, folders)?;
     let config = &run.config;
     if can_have_holdings(config.system) && config.values.get(holdings::OPTION.name).is_none() {
-        catalog.turn_on_needed_holdings();
+        turn_on_needed_holdings(&mut catalog);
     }
     for procedure in NamedProcedure::all() {
         let name = procedure.as_str();
