@@ -377,6 +377,10 @@ known:
       b6863ca4: "lxd identity-agreement: mixed-identity"
     needs: { consequence: true, any-node: true, log: *minutes, within: 10m }
 
+  # A follower reads the certificates again only after a heartbeat. The joiner's state may be noticed later than this.
+  - title: *hangs
+    ids: { 139c1a50: "lxd three-source-agreement: member left in truststore after a remove" }
+    needs: { consequence: true, any-node: true, missing-from: truststore, within: 2m }
   # The removal holds that lock too while it tells the member to leave. That member fails to start without its row, and never answers.
   - title: A leader that removes a member which is starting stops all heartbeats
     ids:
