@@ -4,7 +4,7 @@
 //! | --- | --- |
 //! | [`call`], `calls` | the operations of the workload, and reading them from a history |
 //! | [`fields`], `items`, [`oracle`] | comparing answers |
-//! | [`moving`] | what changes by itself |
+//! | `moving` | what changes by itself |
 //! | `judge` | what faults excuse |
 //! | `failure`, `table` | the witness and the signature, and the answers side by side |
 //! | `routes` | what became of each route |
