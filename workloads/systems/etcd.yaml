@@ -41,7 +41,8 @@ join:
       etcdctl member promote "$id" || etcdctl member remove "$id"
   - at: via
     run: etcdctl --endpoints {via-address}:2379 member add {node} --learner --peer-urls http://{address}:2380
-    retry: unhealthy cluster
+    # An id is a hash of the address and the current second. That of a member which was just removed is "not found".
+    retry: unhealthy cluster|member not found
     refused: unhealthy cluster|too many learner|Peer URLs already exists|not enough started members
     timeout: 15s
     capture: {id: 'Member +(\w+) added', cluster: 'ETCD_INITIAL_CLUSTER="(.*)"'}
