@@ -10,7 +10,7 @@ use std::{
 use serde_json::Value;
 
 use super::{
-    defects::assert_only_defects_of_the_product,
+    defects::{assert_only_defects_of_the_product, assert_unexplained_only_by},
     lab::{LIGHT_BANK, count_steps, holds_on, lab, lines, run, run_until_observed},
     process::{signal, worker},
 };
@@ -281,7 +281,10 @@ fn assert_seen_and_healed(fault: &str) {
         "{fault} is still seen on {node}"
     );
     assert_clean(fault);
-    assert_only_defects_of_the_product(&folder, code);
+    // Bookworm's raft crashes on a failed write. Only the stack shows that defect, and under sudo many machines keep none.
+    let has_no_stack = fault == "io-error" && verdict.to_string().contains("cores-lost");
+    let accepted: &[&str] = if has_no_stack { &["crashes"] } else { &[] };
+    assert_unexplained_only_by(&folder, code, accepted);
 }
 
 /// For each fault: what the node undoes by itself after the controller dies, and what remains.
