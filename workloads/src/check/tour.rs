@@ -54,7 +54,7 @@ pub struct TourStop {
     pub reply: Result<Reply, String>,
 }
 
-/// A [`TourStop`] that still tells a mistake of the step from another reason not to ask.
+/// A [`TourStop`] whose error distinguishes a mistake in the step from a node that could not be asked.
 struct Stop {
     place: String,
     reply: Result<Reply, Unasked>,

@@ -1,6 +1,6 @@
 //! The files of a description: the one that the user names, and those that its references lead to.
 //!
-//! A description may come from a checkout that nobody has read. So a reference is followed only to a file in the
+//! A description may come from an untrusted checkout. So a reference is followed only to a file in the
 //! description's own folder or below it, and never to a URL.
 
 use std::collections::BTreeMap;

@@ -30,7 +30,7 @@ const STACK_LINES: usize = 40;
 /// The figures of `crashes` that count what it would give a witness.
 const COUNTS: [&str; 2] = ["crash_count", "core_dump_count"];
 
-/// Empty if a crash has left nothing by which it could be told from another.
+/// Empty if a crash has left nothing that distinguishes it from another crash.
 pub(super) fn texts_of(symptom: WitnessedSymptom<'_>) -> Vec<String> {
     if let Some(line) = &symptom.facts.line {
         return occurrences(symptom, line);
